@@ -375,6 +375,7 @@ def _connect(command: str) -> None:
     from anvil_durability.storage_layout import StorageError  # noqa: PLC0415
     from anvil_site.configuration.option_definition import InvalidOptions  # noqa: PLC0415
     from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
+    from anvil_site.node.cluster.member_stores import guest_cluster  # noqa: PLC0415
     from anvil_site.node.database_access import (  # noqa: PLC0415
         StorageNotInitialized,
         install_deployment,
@@ -404,15 +405,15 @@ def _connect(command: str) -> None:
 
     django.setup()
     install_deployment(options, _command_key_ring)
-    if not given.embedded_database:
-        info = COMMAND_TABLE[command]
-        open_link(options, may_use_copy=info.read_only if info.works_in_cuts is None else info.works_in_cuts)
-    if given.embedded_database and not is_served and (is_new or command != MIGRATE):
+    info, is_alone = COMMAND_TABLE[command], given.embedded_database and not is_served and not guest_cluster()
+    may_use_copy = info.read_only if info.works_in_cuts is None else info.works_in_cuts
+    open_link(options, is_embedded=given.embedded_database, may_use_copy=may_use_copy)
+    if is_alone and (is_new or command != MIGRATE):
         # The database may be new or from an older version, so migrate it as a node would.
         from anvil_durability.databases.migrate import migrate  # noqa: PLC0415
 
         migrate(urls_by_alias(options))
-    if command == MIGRATE and (is_served or not given.embedded_database):
+    if command == MIGRATE and not is_alone:
         _refuse_old_nodes(urls_by_alias(options)["default"])
     if command in _KEY_COMMANDS:
         _require_server_keys(command)

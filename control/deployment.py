@@ -42,6 +42,8 @@ class RegionalServices:
     """A function that returns the rows of a read-only query, from a replica if there is one."""
     check_database: Callable[[], None] = _no_database
     """A function that raises `Conflict` if the regional database is not, or no longer, that of the region."""
+    former_names: tuple[str, ...] = ()
+    """The names that the region had before. Only the processes of a node know them."""
 
     def require(self, region: str) -> None:
         if region != self.region:
@@ -85,6 +87,8 @@ class Deployment:
     """The local node's `MIN_PROFILE`."""
     class_drives: tuple[tuple[str, str], ...] = ()
     """The local node's `STORAGE_CLASS_DRIVES`."""
+    cluster: str = ""
+    """The ID of the local node's self-managed cluster, if that uses the global database of another one."""
 
     @property
     def key_ring(self) -> KeyRing:

@@ -20,6 +20,8 @@ MAX_KEY_BYTES = 1024
 @dataclass(frozen=True, slots=True)
 class GatewaySettings:
     region: str = "us-east-1"
+    former_regions: tuple[str, ...] = ()
+    """The names that the region had before, which clients may still use."""
     accepts_any_region: bool = False
     """Whether an unknown region in a signature or a location constraint stands for `region`, as in MinIO."""
     domains: tuple[str, ...] = ()

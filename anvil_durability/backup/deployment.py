@@ -11,6 +11,7 @@ Metadata snapshots do contain it, because `anvil recover` runs on the original's
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
@@ -71,6 +72,7 @@ def mark_as_copy() -> None:
 class DeploymentIdentity:
     id: str
     options: DurabilityOptions
+    former_regions: Sequence[str] = ()
 
     @classmethod
     def of(cls, options: DurabilityOptions) -> DeploymentIdentity:
@@ -79,7 +81,8 @@ class DeploymentIdentity:
         Raise `BackupFailed` if a database is unreachable or the region is not registered.
         """
         with open_connection(urls_by_alias(options)[GLOBAL_ALIAS]) as control:
-            row = control.execute("SELECT created_at FROM control_region WHERE name = %s", [options.region]).fetchone()
+            query = "SELECT created_at, former_names FROM control_region WHERE name = %s"
+            row = control.execute(query, [options.region]).fetchone()
         if row is None:
             raise BackupFailed(f"The global database has no region {options.region!r}. Check REGION.")
         with open_connection(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:
@@ -90,11 +93,16 @@ class DeploymentIdentity:
                 f"The regional database belongs to the region {label[0]!r}, but REGION is {options.region!r}. Check "
                 "REGION and REGIONAL_DATABASE_URL."
             )
-        return cls(str(uuid5(regional_database_id(options), row[0].astimezone(UTC).isoformat() + copy_mark)), options)
+        identifier = uuid5(regional_database_id(options), row[0].astimezone(UTC).isoformat() + copy_mark)
+        return cls(str(identifier), options, row[1])
 
     @property
     def region(self) -> str:
         return self.options.region
+
+    def has_region(self, name: str) -> bool:
+        """Return whether the region has this name, or had it."""
+        return name == self.region or name in self.former_regions
 
     def is_creator_of(self, target: BackupTarget, backup_id: str) -> bool:
         """Return whether this deployment is known to have made the backup, with or without an id."""
@@ -112,7 +120,7 @@ class DeploymentIdentity:
         """
         manifest, urls = read_manifest(target, backup_id), urls_by_alias(self.options)
         key_ids = {table["key_id"] for table in manifest.tables}
-        if manifest.region != self.region or not key_ids <= self.options.secret_keys[1].keys():
+        if not self.has_region(manifest.region) or not key_ids <= self.options.secret_keys[1].keys():
             return False
         with open_connection(urls[REGIONAL_ALIAS]) as regional:
             if regional.execute(_MAY_HAVE_MADE, [datetime.fromisoformat(manifest.instant)]).fetchone() != (True,):

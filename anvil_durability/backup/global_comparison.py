@@ -6,7 +6,7 @@ from datetime import datetime
 
 from anvil_durability.backup.rows.saved_tables import SavedTables
 from anvil_durability.backup.targets.base import BackupFailed
-from control.models import Bucket, BucketPhase, EncryptionKeyVersion, Tenant
+from control.models import Bucket, BucketPhase, EncryptionKeyVersion, Region, Tenant
 from control.services.buckets import unclaimed_buckets
 from dataplane.metadata.database.tables import BUCKET_STATE
 
@@ -49,7 +49,8 @@ def describe_missing_keys(tables: SavedTables, region: str, action: str) -> list
     """Return a message for each named key of the region's tenants of which the global database lacks a version."""
     if "control_encryptionkeyversion" not in tables:
         return []
-    regions = {row["id"] for row in tables.rows("control_region", name=region)}
+    names = [region, *Region.objects.get(name=region).former_names]
+    regions = {row["id"] for row in tables.rows("control_region") if row["name"] in names}
     tenants = {row["tenant_id"] for row in tables.rows("control_bucket") if row["region_id"] in regions}
     present = {(str(key), str(number)) for key, number in EncryptionKeyVersion.objects.values_list("key", "number")}
     versions = tables.rows("control_encryptionkeyversion")

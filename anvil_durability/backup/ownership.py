@@ -31,6 +31,8 @@ class ClaimingDeployment(Protocol):
     @property
     def region(self) -> str: ...
 
+    def has_region(self, name: str) -> bool: ...
+
     def created_legacy_backup(self, target: BackupTarget, backup_id: str) -> bool:
         """Return whether this deployment created a backup that has no deployment id. May raise `DamagedFile`."""
         ...
@@ -79,7 +81,7 @@ def _decide(
     target: BackupTarget, claimant: ClaimingDeployment, owner: _Owner | None, *, adopt: bool
 ) -> tuple[_Owner, BackupsByOwner]:
     found = complete_backups(target)
-    if (region := _region_of(target, owner, found)) not in (None, claimant.region):
+    if (region := _region_of(target, owner, found)) is not None and not claimant.has_region(region):
         raise ForeignTargetError(
             f"{target} has backups of the region {region!r}: give the region {claimant.region!r} a place of its own"
         )

@@ -14,6 +14,7 @@ import json
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from itertools import islice
 from typing import Any, Final
 from uuid import UUID, uuid4
@@ -57,7 +58,7 @@ from control.services import audit
 from control.services.buckets import bucket_phases, regional_states
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
-from control.services.topology import node_lifecycle
+from control.services.topology import node_lifecycle, regions
 from control.services.topology.node_versions import exclude_last_release
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
@@ -126,7 +127,7 @@ async def restore(
     damaged. Also raise `LeaseLostError`, `DomainError` and `ShardFailure`.
     """
     options = destination.options
-    require_compatible(options, manifest)
+    await in_thread(partial(require_compatible, options, manifest, replaces_global=not request.region_only))
     aliases = (REGIONAL_ALIAS,) if request.region_only else (REGIONAL_ALIAS, GLOBAL_ALIAS)
     urls = urls_by_alias(options)
 
@@ -200,11 +201,13 @@ def lacks_pgvector(regional_url: str, manifest: Manifest) -> bool:
         return regional.execute("SELECT to_regtype('vector') IS NULL").fetchone() == (True,)
 
 
-def require_compatible(options: DurabilityOptions, manifest: Manifest) -> None:
+def require_compatible(options: DurabilityOptions, manifest: Manifest, *, replaces_global: bool = False) -> None:
     """Raise `BackupFailed` if this cluster's keys, version or region are incompatible with the backup."""
     require_keys(manifest.keys, *options.secret_keys, manifest.id)
     _require_version(manifest)
-    if options.region != manifest.region:
+    if options.region == manifest.region:
+        return
+    if replaces_global or str(regions.find(manifest.region)) != options.region:  # The region may have been renamed.
         raise BackupFailed(
             f"the backup is of the region {manifest.region!r} and REGION is {options.region!r}: start the nodes with "
             f"REGION={manifest.region}"
@@ -285,7 +288,7 @@ class _Restore:
         """Raise `BackupFailed` if the backup may hold data that a node of the region cannot read."""
         region, tables = self._manifest.region, SavedTables(self._target, self._manifest, self._envelope)
         is_needed = any(row.get("has_encrypted_content") == "t" for row in tables.rows("control_region", name=region))
-        if is_needed and (nodes := exclude_last_release(region)):
+        if is_needed and (nodes := exclude_last_release(self._options.region)):
             raise BackupFailed(
                 f"The backup holds data that needs Anvil 0.5. Upgrade or remove these nodes first: {', '.join(nodes)}."
             )
@@ -301,7 +304,7 @@ class _Restore:
         require_intact(self._target, self._manifest, needed)
         if self._request.region_only:
             advice = "Restore into a new cluster without --region-only, or restore single buckets with --bucket NAME."
-            require_same_ids(SavedTables(self._target, self._manifest, self._envelope), self._manifest.region, advice)
+            require_same_ids(SavedTables(self._target, self._manifest, self._envelope), self._options.region, advice)
 
     async def load_region(self) -> RestoreLosses:
         """Restore the content, and then the regional rows."""
@@ -352,7 +355,7 @@ class _Restore:
         with transaction.atomic():
             if not _is_audited(attempt):
                 # The schedules survived, but their targets belong to the lost regional database.
-                BackupSchedule.objects.filter(region__name=self._manifest.region).update(paused=True, last_error="")
+                BackupSchedule.objects.filter(region__name=self._options.region).update(paused=True, last_error="")
                 self._audit(attempt)
 
     def _audit(self, attempt: str) -> None:

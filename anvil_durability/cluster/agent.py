@@ -16,11 +16,11 @@ from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.authority import AuthorityState, files_lock
 from anvil_durability.cluster.certificates import LIFETIME, key_fingerprint, load_key, remaining_validity
 from anvil_durability.cluster.database.state import DatabaseState, PendingStep
+from anvil_durability.cluster.home import guest_name, is_guest_name
 from anvil_durability.cluster.issuer import Issuer, describe_members, record_certificate
 from anvil_durability.cluster.membership import (
     ClusterError,
     ClusterFiles,
-    MembershipRecord,
     Role,
     convert_membership,
     require_membership,
@@ -31,8 +31,10 @@ from anvil_durability.cluster.secret_sync import synchronize_secrets
 from anvil_durability.cluster.shared_values import JoinPolicy
 from anvil_durability.databases.change_token import global_snapshot
 from anvil_durability.storage_layout import StorageError, StorageLayout
+from control.global_copy.link import LINK
+from control.global_copy.source import CutOff, Source, using
 from control.services.origin import AuditOrigin
-from control.services.topology import cluster_members
+from control.services.topology import cluster_members, guest_clusters
 from control.services.topology.cluster_members import MemberDetails
 from dataplane.errors import AccessDenied, DomainError
 from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
@@ -73,10 +75,9 @@ class MemberAgent:
         """Register the member and start the threads. Raises `ClusterError`, OSError or a database error."""
         record = require_membership(self._layout)
         convert_membership(self._layout)
-        revocations = Revocations.load(self._files)
-        self._register(record, revocations)
-        self._restore_removals(revocations)
-        synchronize_secrets(self._layout, self._policy.configured_secrets)
+        self._register()
+        with contextlib.suppress(CutOff):  # A rotation waits for the link.
+            synchronize_secrets(self._layout, self._policy.configured_secrets)
         self._store_initial_tokens()
         endpoint = record.listen_host, record.node.enrollment_port
         issuer = Issuer(self._layout, self._policy, self._origin)
@@ -86,6 +87,7 @@ class MemberAgent:
             raise ClusterError(
                 f"Cannot bind the enrollment port {format_endpoint(endpoint)}: {error.strerror}. Free that port."
             ) from error
+        LINK.make_lasting()
         self._thread.start(immediately=True)
 
     def stop(self) -> None:
@@ -94,14 +96,17 @@ class MemberAgent:
             self._server.stop()
             self._server = None
 
-    def _register(self, record: MembershipRecord, revocations: Revocations) -> None:
+    def _register(self) -> None:
+        record, revocations = require_membership(self._layout), Revocations.load(self._files)
         node, key = record.node, key_fingerprint(load_key(self._files.key).public_key())
         # A round saves the revocations before the record, so the record may still list a removed member.
         listed = [each for each in record.database_members if each.name not in revocations.removed]
         others = [MemberDetails(each.name, each.address, each.port) for each in listed]
         details = MemberDetails(node.name, node.address, node.port, key)
         try:
-            cluster_members.register_member(details, self._node_id, others, origin=self._origin)
+            with cluster_members.membership_lock():
+                cluster_members.register_member(details, self._node_id, others, origin=self._origin)
+                self._restore_removals(revocations)
         except AccessDenied as error:
             raise ClusterError(str(error)) from error
 
@@ -109,6 +114,8 @@ class MemberAgent:
         """Record the removals that a recovered database lacks, before this node's list is replaced with its own."""
         has_recovered = DatabaseState.load(self._layout).pending == PendingStep.RESET_MEMBERS
         for name, each in revocations.removed.items():
+            if is_guest_name(name):
+                continue
             details = MemberDetails(name, each.address, each.port, each.public_key)
             certificates = dict.fromkeys(each.serials, time.time() + LIFETIME.total_seconds())
             cluster_members.restore_removed_member(details, each.node_id, certificates, origin=self._origin)
@@ -133,8 +140,12 @@ class MemberAgent:
         """Reconcile the files with the database, unless neither has changed. Return the description of the members."""
         state = _current_snapshot(), self._file_versions(), DatabaseState.load(self._layout).hosts
         if state != self._settled:
-            self._members = describe_members(require_membership(self._layout).node.name)
+            record = require_membership(self._layout)
+            if record.is_guest and not cluster_members.own_members().filter(node_id=self._node_id).exists():
+                self._register()  # The home has been recovered, which forgets all members.
+            self._members = describe_members(record.node.name)
             self._follow_certificates()
+            LINK.secure_reads()
             self._settled = state if self._update_secrets() else None
         return self._members
 
@@ -148,13 +159,16 @@ class MemberAgent:
 
     def _round(self) -> RunOutcome:
         try:
-            members = self._follow_database()
+            with using(Source.ORIGINAL):
+                members = self._follow_database()
+        except CutOff:
+            members = {}  # The membership cannot change meanwhile.
         except Error:
             members = None  # The database may have moved to nodes that only the other members know.
             connections.close_all()
         if self._thread.is_stopping:
             return RunOutcome.SKIPPED
-        if members is not None:
+        if members:
             renewal.update_members(self._layout, members)
         is_due = renewal.needs_renewal(self._files, require_membership(self._layout))
         is_due |= self._revision not in (None, AuthorityState.load(self._files).revision)
@@ -193,9 +207,17 @@ class MemberAgent:
         }
         # A node that was mistaken for lost may be the primary or a needed voter, so it first hands over its role.
         exempt = [name, *(host.name for host in DatabaseState.load(self._layout).hosts)]
+        admitted, shut_out = guest_clusters.guests()
+        removed |= {guest_name(row.public_key): RemovedMember("", sorted(row.certificates)) for row in shut_out}
+        exempt += [guest_name(row.public_key) for row in admitted]
+        keys = [row.public_key for row in (*active, *admitted)]
         with files_lock(self._files):
+            # A recovered database has forgotten the guests, whose certificates are still valid.
+            earlier = {
+                name: each for name, each in Revocations.load(self._files).removed.items() if is_guest_name(name)
+            }
             if not self._thread.is_stopping:
-                Revocations(removed, [row.public_key for row in active]).without(exempt).save(self._files)
+                Revocations(earlier | removed, keys).without(exempt).save(self._files)
 
 
 def _current_snapshot() -> str:

@@ -25,10 +25,19 @@ from anvil_durability.cluster.certificates import (
     ensure_key,
     load_certificate,
 )
-from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, MembershipRecord, save_membership
+from anvil_durability.cluster.home import install_home
+from anvil_durability.cluster.membership import (
+    JOIN_COMMAND,
+    ClusterError,
+    ClusterFiles,
+    Member,
+    MembershipRecord,
+    require_membership,
+    save_membership,
+)
 from anvil_durability.cluster.protocol import ClusterUnavailable, Message
 from anvil_durability.cluster.renewal import offered_authority, with_members
-from anvil_durability.cluster.shared_values import SharedOptions, save_shared_options
+from anvil_durability.cluster.shared_values import SharedOptions, adopt_secrets, save_shared_options
 from anvil_durability.cluster.tokens import (
     JoinToken,
     cluster_id_of,
@@ -44,6 +53,7 @@ MAX_CLOCK_SKEW_SECONDS = 15.0
 _IDENTIFY_TIMEOUT_SECONDS = 10.0
 _JOIN_TIMEOUT_SECONDS = 30.0
 _RETRY_SECONDS = 1.0
+_ADD_REGION = "anvil cluster init TOKEN"
 
 
 class ForeignToken(ClusterError):
@@ -67,30 +77,50 @@ class Candidate:
     """Whether the node would serve plain HTTP although the operator has not set TLS_REQUIRED=false."""
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class Redemption:
+    """A token that a machine presents."""
+
+    token: JoinToken
+    wait_seconds: float
+    """How long to wait for the token's cluster to answer."""
+    report: Callable[[str], None]
+    """The receiver of each new reason for waiting."""
+
+
 def create_cluster(
     candidate: Candidate,
-    shared: SharedOptions,
+    shared: SharedOptions | Redemption,
     *,
     database_nodes: int,
     expires_at: datetime,
     token_files: Sequence[Path] = (),
 ) -> list[JoinToken]:
-    """Create a cluster, and return a token for each file or, without files, for each further database node."""
-    files, member = ClusterFiles(candidate.layout), candidate.member
-    if files.joining.exists():
-        raise ClusterError(f"{files.layout.root} has begun to join a cluster. Repeat `anvil cluster join` to finish.")
+    """Create a cluster, and return a token for each file or, without files, for each further database node.
+
+    With a region's token in place of the `shared` values, the cluster gets those from its home.
+    """
+    files, member, is_guest = ClusterFiles(candidate.layout), candidate.member, isinstance(shared, Redemption)
+    _refuse_unfinished(files, resumed=_ADD_REGION if is_guest else "")
     _refuse_tokens_of_other_clusters(files, token_files)
     authority = CertificateAuthority.create(files)
+    cluster_id = cluster_id_of(certificate_fingerprint(authority.certificate))
     write_private(files.certificate, authority.issue(member, ensure_key(files.key).public_key()))
+    if isinstance(shared, Redemption):
+        response = _add_region(candidate, shared, cluster_id, [member])
+        write_private(files.joining, _ADD_REGION.encode())
+        install_home(files.layout, response, [shared.token.id])
+        shared = dict(response["options"])
     save_shared_options(files.layout, {"CLUSTER_SECRET": secrets.token_hex(32), **shared})
     record = MembershipRecord(
-        cluster_id=cluster_id_of(certificate_fingerprint(authority.certificate)),
+        cluster_id=cluster_id,
         node=member,
         database_members=(member,),
         listen_host=candidate.listen_host,
         is_founder=True,
         database_nodes=database_nodes,
         options=candidate.flags,
+        is_guest=is_guest,
     )
     tokens = [new_token(files, record) for _ in range(len(token_files) or database_nodes - 1)]
     earlier = json.loads(files.initial_tokens.read_bytes()) if files.initial_tokens.exists() else {}
@@ -99,6 +129,7 @@ def create_cluster(
     for path, token in zip(token_files, tokens, strict=False):
         write_token_file(path, token)
     save_membership(files.layout, record)
+    files.joining.unlink(missing_ok=True)
     return tokens
 
 
@@ -106,12 +137,48 @@ def join_cluster(
     candidate: Candidate, token: JoinToken, *, wait_seconds: float, report: Callable[[str], None]
 ) -> MembershipRecord:
     """Join the token's cluster, waiting for it to answer. `report` receives each new reason for waiting."""
-    deadline, reported = time.monotonic() + wait_seconds, ""
+    _refuse_unfinished(ClusterFiles(candidate.layout), resumed=JOIN_COMMAND)
+    request = {"operation": "join", "missing_programs": candidate.missing_programs, "can_be_guest": True}
+    return _install(candidate, token, *_redeem(candidate, Redemption(token, wait_seconds, report), request))
+
+
+def reconnect(candidate: Candidate, redemption: Redemption, redeemed: Sequence[str]) -> None:
+    """Introduce a stopped guest to a home that does not know it, or that it cannot find, and take its secrets."""
+    layout = candidate.layout
+    record = require_membership(layout)
+    response = _add_region(candidate, redemption, record.cluster_id, record.database_members)
+    adopt_secrets(layout, response["options"])
+    install_home(layout, response, [*redeemed, redemption.token.id])
+
+
+def _refuse_unfinished(files: ClusterFiles, *, resumed: str) -> None:
+    if (command := files.unfinished_command()) not in ("", resumed):
+        raise ClusterError(f"{files.layout.root} has begun to join a cluster. Repeat `{command}` to finish.")
+
+
+def _add_region(candidate: Candidate, redemption: Redemption, cluster_id: str, hosts: Sequence[Member]) -> Message:
+    members = [dataclasses.asdict(host) for host in hosts]
+    request = {"operation": "add-region", "cluster_id": cluster_id, "database_members": members}
+    return _redeem(candidate, redemption, request)[1]
+
+
+def _redeem(candidate: Candidate, redemption: Redemption, request: Message) -> tuple[str, Message]:
+    """Send the request with the token to its cluster. Return the cluster's CA certificate and the response."""
+    token, deadline, reported = redemption.token, time.monotonic() + redemption.wait_seconds, ""
+    request = {
+        **request,
+        **dataclasses.asdict(candidate.member),
+        "secret": token.secret.hex(),
+        "option_digests": dict(candidate.option_digests),
+        "lacks_tls": candidate.lacks_tls,
+    }
     while True:
         errors: list[ClusterError] = []
         for endpoint in token.endpoints:
             try:
-                return _join_at(endpoint, candidate, token)
+                ca_certificate = _identify(endpoint, token)
+                signed = protocol.sign(ensure_key(ClusterFiles(candidate.layout).key), request)
+                return ca_certificate, protocol.call(endpoint, signed, ca_certificate, _JOIN_TIMEOUT_SECONDS)
             except (ClusterUnavailable, ForeignToken) as error:
                 errors.append(error)
         if all(isinstance(each, ForeignToken) for each in errors):
@@ -119,11 +186,11 @@ def join_cluster(
         reasons = " ".join(map(str, errors))
         if time.monotonic() >= deadline:
             raise ClusterError(
-                f"The cluster did not admit this node within {wait_seconds:.0f} seconds. {reasons} Check that the "
-                "cluster runs and that its ports are open to this machine, and repeat the command."
+                f"The cluster did not admit this node within {redemption.wait_seconds:.0f} seconds. {reasons} Check "
+                "that the cluster runs and that its ports are open to this machine, and repeat the command."
             )
         if reasons != reported:
-            report(f"Waiting for the cluster. {reasons}")
+            redemption.report(f"Waiting for the cluster. {reasons}")
             reported = reasons
         time.sleep(_RETRY_SECONDS)
 
@@ -140,22 +207,6 @@ def _refuse_tokens_of_other_clusters(files: ClusterFiles, token_files: Sequence[
                 "Mount the node's drives or, if they are lost, run `anvil cluster join`. To create another cluster, "
                 "delete the file."
             )
-
-
-def _join_at(endpoint: Endpoint, candidate: Candidate, token: JoinToken) -> MembershipRecord:
-    ca_certificate = _identify(endpoint, token)
-    request = {
-        "operation": "join",
-        "secret": token.secret.hex(),
-        "option_digests": dict(candidate.option_digests),
-        "missing_programs": candidate.missing_programs,
-        "lacks_tls": candidate.lacks_tls,
-        **dataclasses.asdict(candidate.member),
-    }
-    signed = protocol.sign(ensure_key(ClusterFiles(candidate.layout).key), request)
-    return _install(
-        candidate, token, ca_certificate, protocol.call(endpoint, signed, ca_certificate, _JOIN_TIMEOUT_SECONDS)
-    )
 
 
 def _identify(endpoint: Endpoint, token: JoinToken) -> str:
@@ -193,6 +244,8 @@ def _install(candidate: Candidate, token: JoinToken, ca_certificate: str, respon
     initial = AuthorityState(0, ((ca_certificate, ""),))
     install_authority(files, offered_authority(response, initial), response["ca_key"], response["certificate"].encode())
     save_shared_options(files.layout, response["options"])
+    if "home" in response:
+        install_home(files.layout, response["home"])
     record = MembershipRecord(
         cluster_id=token.cluster_id,
         node=dataclasses.replace(candidate.member, name=response["name"]),
@@ -200,6 +253,7 @@ def _install(candidate: Candidate, token: JoinToken, ca_certificate: str, respon
         listen_host=candidate.listen_host,
         database_nodes=response["database_nodes"],
         options=candidate.flags,
+        is_guest="home" in response,
     )
     record = with_members(record, response)
     save_membership(files.layout, record)

@@ -1,10 +1,11 @@
-"""Answers enrollment requests on a database node: it admits new members and renews certificates."""
+"""Answers enrollment requests on a database node: it admits new members and regions, and renews certificates."""
 
 from __future__ import annotations
 
 import dataclasses
 import hmac
 import logging
+import re
 import time
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -18,6 +19,7 @@ from anvil_durability.cluster.addresses import MAX_CLUSTER_PORT, is_loopback, pa
 from anvil_durability.cluster.authority import AuthorityState, advance_rotation, files_lock
 from anvil_durability.cluster.certificates import CertificateAuthority, key_fingerprint
 from anvil_durability.cluster.database.state import DatabaseState
+from anvil_durability.cluster.home import RECONNECT_ADVICE, describe_home, guest_name
 from anvil_durability.cluster.membership import (
     PORT_COUNT,
     ClusterError,
@@ -28,17 +30,21 @@ from anvil_durability.cluster.membership import (
     require_membership,
 )
 from anvil_durability.cluster.pod_enrollment import authority_proof, pod_proof
-from anvil_durability.cluster.protocol import ClusterUnavailable, MemberRemoved, Message
-from anvil_durability.cluster.shared_values import JoinPolicy
+from anvil_durability.cluster.protocol import ClusterUnavailable, MemberRemoved, Message, RegionRemoved
+from anvil_durability.cluster.shared_values import JoinPolicy, SharedOptions
 from anvil_durability.cluster.tokens import new_token, secret_digest
 from anvil_durability.storage_layout import StorageLayout
+from control.global_copy.link import LINK
+from control.global_copy.source import CutOff
 from control.models import ClusterMember
 from control.services.origin import AuditOrigin
-from control.services.topology import cluster_members, pods
+from control.services.topology import cluster_members, guest_clusters, pods
+from control.services.topology.cluster_members import MemberDetails
 from dataplane.errors import AccessDenied
 
 logger = logging.getLogger("anvil_durability.cluster.issuer")
 
+_CLUSTER_ID = re.compile("[0-9a-f]{16}")
 _POD_TOKEN_TIME = timedelta(minutes=10)
 
 
@@ -60,12 +66,18 @@ class Issuer:
             operations = {
                 "join": self._join,
                 "renew": self._renew,
+                "add-region": self._add_region,
+                "renew-guest": self._renew_guest,
                 "rotate-authority": self._rotate_authority,
                 "pod-token": self._pod_token,
             }
-            return operations[request["operation"]](request, key)
+            response = operations[request["operation"]](request, key)
+            LINK.secure_reads()
+            return response
         except AccessDenied as error:
             raise ClusterError(str(error)) from error
+        except CutOff as error:
+            raise ClusterUnavailable(f"The region of the node {name} is cut off from the global database.") from error
         except Error as error:
             raise ClusterUnavailable(f"The node {name} cannot reach the cluster's database.") from error
         finally:
@@ -89,32 +101,81 @@ class Issuer:
 
     def _join(self, request: Message, key: EllipticCurvePublicKey) -> Message:
         record = require_membership(self._files.layout)
-        address, port = parse_address(str(request["address"])), int(request["port"])
-        if not 0 < port <= MAX_CLUSTER_PORT:
-            raise ValueError(port)
-        details = cluster_members.MemberDetails(parse_name(request["name"]), address, port, key_fingerprint(key))
-        digest = secret_digest(bytes.fromhex(request["secret"]))
+        details, digest = _details(request, key_fingerprint(key)), secret_digest(bytes.fromhex(request["secret"]))
+        if record.is_guest and not request.get("can_be_guest"):
+            raise ClusterError("Install the version of Anvil that the cluster runs.")
         with transaction.atomic():  # A refusal leaves the token unused.
             row = cluster_members.admit(
                 digest, details, database_nodes=record.database_nodes, port_count=PORT_COUNT, origin=self._origin
             )
-            if is_loopback(address) != is_loopback(record.node.address):
-                raise ClusterError(
-                    f"This node has the address {address} and the node {record.node.name} has {record.node.address}, "
-                    "but either all nodes or none must use loopback addresses. Pass another one with --address."
-                )
             if row.role == Role.DATABASE and request["missing_programs"]:
                 raise ClusterError(f"This machine is needed as a database node. {request['missing_programs']}")
-            if request.get("lacks_tls") and self._policy.requires_tls:
-                raise ClusterError(
-                    f"The node {record.node.name} requires HTTPS, but this machine would serve plain HTTP. Pass "
-                    "--tls-directory, or --tls-required=false if plain HTTP is intended."
-                )
-            shared = self._policy.options_for(dict(request["option_digests"]))
+            shared = self._shared_options(request, details)
             response = {**self._credentials(row, key), "database_nodes": record.database_nodes, "options": shared}
+            if record.is_guest:
+                response["home"] = describe_home(self._files.layout)
             record_certificate(row.name, response["certificate"].encode(), response["authority"]["revision"])
-        logger.info("A node has joined the cluster", extra={"member": row.name, "address": address, "role": row.role})
+        logger.info(
+            "A node has joined the cluster", extra={"member": row.name, "address": row.address, "role": row.role}
+        )
         return response
+
+    def _add_region(self, request: Message, key: EllipticCurvePublicKey) -> Message:
+        if not _CLUSTER_ID.fullmatch(cluster := request["cluster_id"]):
+            raise ValueError(cluster)
+        details, digest = _details(request, key_fingerprint(key)), secret_digest(bytes.fromhex(request["secret"]))
+        hosts = [_details(each) for each in request["database_members"]]
+        with transaction.atomic():  # A refusal leaves the token unused.
+            row, region = guest_clusters.admit(digest, cluster, details, hosts, origin=self._origin)
+            shared = self._shared_options(request, details, region)
+            response = {**self._guest_credentials(row, key, None), "options": shared}
+        logger.info("A region has connected", extra={"region": region, "member": row.name, "address": row.address})
+        return response
+
+    def _shared_options(self, request: Message, details: MemberDetails, region: str = "") -> SharedOptions:
+        """Return the secrets for a machine that has a token, or raise `ClusterError` if it does not fit in."""
+        node = require_membership(self._files.layout).node
+        if is_loopback(details.address) != is_loopback(node.address):
+            raise ClusterError(
+                f"This node has the address {details.address} and the node {node.name} has {node.address}, "
+                "but either all nodes or none must use loopback addresses. Pass another one with --address."
+            )
+        if request.get("lacks_tls") and self._policy.requires_tls:
+            raise ClusterError(
+                f"The node {node.name} requires HTTPS, but this machine would serve plain HTTP. Pass "
+                "--tls-directory, or --tls-required=false if plain HTTP is intended."
+            )
+        return self._policy.options_for(dict(request["option_digests"]), region)
+
+    def _renew_guest(self, request: Message, key: EllipticCurvePublicKey) -> Message:
+        is_home = not require_membership(self._files.layout).is_guest
+        row = guest_clusters.guest_with_key(key_fingerprint(key)) if is_home else None
+        if row is None:
+            raise ClusterError(f"The global database does not know this node's key. {RECONNECT_ADVICE}")
+        if not guest_clusters.has_region(row):
+            raise RegionRemoved(
+                "The region of this node was deleted, or other machines have taken it. To bring a deleted region back, "
+                "run `anvil admin regions reinstate` in another one. A new site needs empty storage paths."
+            )
+        if row.removed_at is not None:
+            raise MemberRemoved(cluster_members.removal_message(row.name))
+        return self._guest_credentials(row, key, request["revision"])
+
+    def _guest_credentials(self, row: ClusterMember, key: EllipticCurvePublicKey, revision: int | None) -> Message:
+        """Describe this cluster to a guest, with a certificate unless it has one of the authority's `revision`."""
+        guest = Member(guest_name(row.public_key), row.address, row.port)
+        with files_lock(self._files):
+            state = AuthorityState.load(self._files)
+            pem = b"" if revision == state.revision else CertificateAuthority.load(self._files).issue(guest, key)
+        if pem:  # The certificate would also be good for etcd, so its serial number must be known before it is sent.
+            found, rows = x509.load_pem_x509_certificate(pem), ClusterMember.objects.filter(pk=row.pk)
+            cluster_members.add_certificate(rows, found.serial_number, found.not_valid_after_utc)
+        return {
+            "certificate": pem.decode(),
+            "authority": state.encode(),
+            "database_members": describe_members("")["database_members"],
+            "removed": [each.name for each in cluster_members.removed_members()],
+        }
 
     def _pod_token(self, request: Message, key: EllipticCurvePublicKey) -> Message:
         secret, public_key = self._policy.pod_secret(), key_fingerprint(key)
@@ -164,7 +225,14 @@ def describe_members(name: str) -> dict[str, Any]:
     return {
         "database_members": [dataclasses.asdict(_member(row)) for row in rows if row.role == Role.DATABASE],
         "member_count": sum(bool(row.node_id) or row.name == name for row in rows),
+        "guest_count": len(guest_clusters.guests()[0]),
     }
+
+
+def _details(described: Message, public_key: str = "") -> MemberDetails:
+    if not 0 < (port := int(described["port"])) <= MAX_CLUSTER_PORT:
+        raise ValueError(port)
+    return MemberDetails(parse_name(described["name"]), parse_address(str(described["address"])), port, public_key)
 
 
 def _current_member(key: EllipticCurvePublicKey) -> ClusterMember:

@@ -19,6 +19,9 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 
 FORMAT = "2 (for etcd 3.5 or later)"
 """Format 1 has the same fields. The releases that know only that one would damage a newer etcd, and refuse this."""
+_REGION_FIELDS = ("is_guest", "guest_count")
+"""The fields that are written only when they are set, because the last release cannot read them."""
+JOIN_COMMAND = "anvil cluster join"
 PORT_COUNT = 6
 """The number of consecutive ports that a member uses, starting with its cluster port."""
 
@@ -83,6 +86,10 @@ class MembershipRecord:
     """The number of members that have started at least once and have not been removed."""
     options: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The flags of `anvil cluster init` or `join`, by variable. They are defaults for later starts."""
+    is_guest: bool = False
+    """Whether the cluster uses the global database of another one, its *home*. See `home`."""
+    guest_count: int = 0
+    """The number of members of other clusters that use this one's global database."""
 
     @property
     def role(self) -> Role:
@@ -150,14 +157,36 @@ class ClusterFiles:
 
     @property
     def joining(self) -> Path:
-        """A marker that exists while `anvil cluster join` writes the other files."""
+        """A marker with the name of a command that has redeemed a token, while that writes the other files."""
         return self.directory / "joining"
+
+    def unfinished_command(self) -> str:
+        """Return the command that must be repeated, or "". Raises OSError."""
+        return (self.joining.read_text() or JOIN_COMMAND) if self.joining.exists() else ""
 
     @property
     def all(self) -> tuple[Path, ...]:
         """The files that must survive the loss of the primary store. They may change while the node runs."""
         certificates = self.ca_certificate, self.ca_key, self.key, self.certificate, self.authority, self.revocations
-        return *certificates, self.secrets, self.database_state, self.record
+        home = HomeFiles(self.layout)
+        of_home = home.ca_certificate, home.certificate, home.authority, home.revocations, home.record
+        return *certificates, *of_home, self.secrets, self.database_state, self.record
+
+
+class HomeFiles(ClusterFiles):
+    """The files with which a guest reaches its home. It uses its one key in both clusters."""
+
+    @property
+    def directory(self) -> Path:
+        return ClusterFiles(self.layout).directory / "home"
+
+    @property
+    def record(self) -> Path:
+        return self.directory / "home.json"
+
+    @property
+    def key(self) -> Path:
+        return ClusterFiles(self.layout).key
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -224,5 +253,6 @@ def save_membership(layout: StorageLayout, record: MembershipRecord) -> None:
     """Replace the record atomically. Raises OSError."""
     files = ClusterFiles(layout)
     make_private_directory(files.directory)
-    document = {"format": FORMAT, **dataclasses.asdict(record)}
+    fields = dataclasses.asdict(record).items()
+    document = {"format": FORMAT, **{name: value for name, value in fields if value or name not in _REGION_FIELDS}}
     write_private(files.record, json.dumps(document, indent=1).encode() + b"\n", inherit_owner=True)

@@ -45,7 +45,16 @@ class MemberRemoved(ClusterError):
     """The cluster has removed this node."""
 
 
-_ERRORS = {"removed": MemberRemoved, "unavailable": ClusterUnavailable, "refused": ClusterError}
+class RegionRemoved(MemberRemoved):
+    """The region of this guest has been deleted, or other machines have taken it."""
+
+
+_ERRORS = {
+    "region-removed": RegionRemoved,
+    "removed": MemberRemoved,
+    "unavailable": ClusterUnavailable,
+    "refused": ClusterError,
+}
 
 
 def sign(key: ec.EllipticCurvePrivateKey, request: Message) -> Message:

@@ -35,7 +35,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 
 logger = logging.getLogger("anvil_durability.cluster.renewal")
 
-_RENEWAL_THRESHOLD = LIFETIME * 2 / 3
+RENEWAL_THRESHOLD = LIFETIME * 2 / 3
 _PROVISIONAL_LIFETIME = timedelta(days=1)
 _TIMEOUT_SECONDS = 3.0
 _RETRY_SECONDS = 5.0
@@ -47,7 +47,7 @@ _MISSED_ROTATION = (
 
 def needs_renewal(files: ClusterFiles, record: MembershipRecord) -> bool:
     lacks_authority = record.role == Role.DATABASE and not files.ca_key.exists()
-    return lacks_authority or remaining_validity(files.certificate) < _RENEWAL_THRESHOLD
+    return lacks_authority or remaining_validity(files.certificate) < RENEWAL_THRESHOLD
 
 
 def refresh_before_start(layout: StorageLayout) -> MembershipRecord:
@@ -86,7 +86,7 @@ def refresh(layout: StorageLayout, revision: int = 0) -> None:
     files, record = ClusterFiles(layout), require_membership(layout)
     known = AuthorityState.load(files)
     try:
-        response = _request_renewal(files, record, known, max(revision, known.revision))
+        response = ask_issuers(files, record.database_members, {"operation": "renew"}, known, revision)
     except MemberRemoved:
         files.ca_key.unlink(missing_ok=True)
         raise
@@ -146,7 +146,8 @@ def offered_authority(response: Message, known: AuthorityState) -> AuthorityStat
 
 def with_members(record: MembershipRecord, description: Message) -> MembershipRecord:
     members = tuple(Member(each["name"], each["address"], each["port"]) for each in description["database_members"])
-    return dataclasses.replace(record, database_members=members, member_count=description["member_count"])
+    counts = {"member_count": description["member_count"], "guest_count": description.get("guest_count", 0)}
+    return dataclasses.replace(record, database_members=members, **counts)
 
 
 def update_members(layout: StorageLayout, description: Message) -> None:
@@ -173,12 +174,14 @@ def _store_credentials(files: ClusterFiles, record: MembershipRecord, known: Aut
         logger.info("Renewed the cluster certificate")
 
 
-def _request_renewal(files: ClusterFiles, record: MembershipRecord, known: AuthorityState, wanted: int) -> Message:
+def ask_issuers(
+    files: ClusterFiles, issuers: Iterable[Member], request: Message, known: AuthorityState, wanted: int = 0
+) -> Message:
     """Return the first response that has the wanted revision of the authority, or else the most recent one."""
-    key, responses, reasons = load_key(files.key), {}, []
-    for member in record.database_members:
+    key, wanted, responses, reasons = load_key(files.key), max(wanted, known.revision), {}, []
+    for member in issuers:
         try:
-            response = _call(member, protocol.sign(key, {"operation": "renew"}), known)
+            response = _call(member, protocol.sign(key, request), known)
         except MemberRemoved:
             raise
         except ClusterError as error:

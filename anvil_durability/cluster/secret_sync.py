@@ -15,7 +15,7 @@ from anvil_durability.cluster.shared_values import VersionedSecrets, load_rotate
 from anvil_durability.storage_layout import StorageLayout
 from control.deployment import get_deployment
 from control.models import ClusterMember, SecretRotation
-from control.services.topology.cluster_members import is_removed, membership_lock
+from control.services.topology.cluster_members import is_removed, membership_lock, own_members
 from control.services.topology.secret_rotation import Phase, first_version_after
 from dataplane.crypto.keys import DecryptionError
 
@@ -31,7 +31,7 @@ def synchronize_secrets(layout: StorageLayout, configured: tuple[str, ...]) -> b
     Raises `ClusterError`, `EncryptionKeyMissing`, `StorageError`, OSError or a database error.
     """
     versions = SecretRotation.objects.values_list("version", "sealed_version").first() or (0, 0)
-    member = ClusterMember.objects.filter(name=require_membership(layout).node.name).first()
+    member = own_members().filter(name=require_membership(layout).node.name).first()
     if member is None:
         return True
     local = load_rotated_secrets(layout) or VersionedSecrets(0, configured)

@@ -37,8 +37,11 @@ class JoinPolicy:
     """The conditions that follow from the options of the admitting node."""
 
     requires_tls: bool
-    options_for: Callable[[Mapping[str, str]], SharedOptions]
-    """Return the values for a joining node, given the hashes of those that it has set. Raises `ClusterError`."""
+    options_for: Callable[[Mapping[str, str], str], SharedOptions]
+    """Return the values for a joining node, or raise `ClusterError`.
+
+    The arguments are the hashes of the values that the node has set, and its region if that is another one.
+    """
     configured_secrets: tuple[str, ...] = field(repr=False)
     """The cluster secrets from the options, which apply until the first rotation."""
     pod_secret: Callable[[], str] = str
@@ -71,15 +74,22 @@ def rotated_secrets(shared: SharedOptions) -> VersionedSecrets | None:
 
 def load_rotated_secrets(layout: StorageLayout) -> VersionedSecrets | None:
     """Return the `rotated_secrets` of the stored values. Raises `StorageError` or OSError."""
-    return rotated_secrets(_load_shared_options(layout))
+    return rotated_secrets(load_shared_options(layout))
 
 
 def save_rotated_secrets(layout: StorageLayout, secrets: VersionedSecrets) -> None:
     """Replace the stored cluster secrets atomically. Raises `StorageError` or OSError."""
-    others = {name: text for name, text in _load_shared_options(layout).items() if name not in _CLUSTER_SECRETS}
+    others = {name: text for name, text in load_shared_options(layout).items() if name not in _CLUSTER_SECRETS}
     save_shared_options(layout, {**others, **secrets.as_options()})
 
 
-def _load_shared_options(layout: StorageLayout) -> SharedOptions:
+def adopt_secrets(layout: StorageLayout, shared: SharedOptions) -> None:
+    """Take the secrets of a home that may have been restored with new ones. The server keys stay as they are."""
+    replaced = (*_CLUSTER_SECRETS, _SECRET_VERSION, "JWT_SECRET", "DJANGO_SECRET_KEY")
+    kept = {name: text for name, text in load_shared_options(layout).items() if name not in replaced}
+    save_shared_options(layout, kept | {name: shared[name] for name in replaced if name in shared})
+
+
+def load_shared_options(layout: StorageLayout) -> SharedOptions:
     path = ClusterFiles(layout).secrets
     return decode_shared_options(path.read_bytes(), path)

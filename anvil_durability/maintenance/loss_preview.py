@@ -29,6 +29,11 @@ from dataplane.metadata.database.tables import BLOB
 
 ShowRows = Callable[[Iterator[list[dict[str, Any]]]], None]
 
+# The copy may still have the schema of the last release, which lacks the column.
+_MEMBERS = """
+    SELECT name, address, port FROM control_clustermember AS member
+    WHERE removed_at IS NULL AND coalesce(to_jsonb(member) ->> 'cluster', '') = %s
+    """
 _FIND_LOST_BLOBS = f"""
     CREATE TEMPORARY TABLE recovery_lost AS
     SELECT b.id, count(*) FILTER (WHERE s.id IS NOT NULL OR place.store <> ALL (%s::smallint[])) >= b.k AS may_return
@@ -44,10 +49,12 @@ def preview_losses(
 ) -> str:
     """Pass the unreadable objects to `show`, and return a summary, or else the reason why they cannot be listed."""
     notify("Comparing a temporary copy of the database with the shards on all running nodes.")
+    # A guest's regional database has the copy of the global one.
+    with_names = REGIONAL_DATABASE if require_membership(layout).is_guest else GLOBAL_DATABASE
     try:
         with (
             _temporary_server(layout, copy) as server,
-            psycopg.connect(server.url(GLOBAL_DATABASE)) as control,
+            psycopg.connect(server.url(with_names)) as control,
             psycopg.connect(server.url(REGIONAL_DATABASE)) as regional,
         ):
             silent = _find_lost_blobs(layout, stores, control, regional)
@@ -79,8 +86,9 @@ def _temporary_server(layout: StorageLayout, copy: DatabaseCopy) -> Iterator[Emb
 def _find_lost_blobs(layout: StorageLayout, stores: Sequence[Path], control: Connection, regional: Connection) -> str:
     """Fill the table that `lost_objects` reads, and return the names of the nodes that did not list their shards."""
     numbers = dict(control.execute("SELECT store_id, number FROM control_store").fetchall())
-    members = control.execute("SELECT name, address, port FROM control_clustermember WHERE removed_at IS NULL")
-    others = {Member(*row) for row in members} - {require_membership(layout).node}
+    record = require_membership(layout)
+    members = control.execute(_MEMBERS, [record.cluster_id if record.is_guest else ""])
+    others = {Member(*row) for row in members} - {record.node}
     listed: list[int] = []
     regional.execute("CREATE TEMPORARY TABLE found_shard (store smallint, id uuid, index smallint)")
 

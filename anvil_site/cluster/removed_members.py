@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 from anvil_durability.cluster import protocol
 from anvil_durability.cluster.membership import ClusterError, Member
-from control.models import ClusterMember
+from control.services.topology.cluster_members import own_members
 
 _RECENT = timedelta(days=1)
 """The time for which a removed member is contacted. Its address may be reassigned, and a lost one costs a timeout."""
@@ -25,7 +25,7 @@ def find_running(cluster_id: str) -> list[str]:
             return False
         return (response.get("cluster_id"), response.get("name")) == (cluster_id, member.name)
 
-    rows = ClusterMember.objects.filter(removed_at__gt=datetime.now(UTC) - _RECENT)
+    rows = own_members().filter(removed_at__gt=datetime.now(UTC) - _RECENT)
     members = [Member(row.name, row.address, row.port) for row in rows]
     with ThreadPoolExecutor() as pool:
         return [member.name for member, runs in zip(members, pool.map(is_running, members), strict=True) if runs]

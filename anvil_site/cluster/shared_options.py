@@ -6,6 +6,7 @@ configured with the same key.
 
 from __future__ import annotations
 
+import dataclasses
 import hashlib
 import json
 import os
@@ -79,8 +80,14 @@ def _digests(values: Mapping[str, str]) -> dict[str, str]:
     return {variable: hashlib.sha256(f"{variable}={text}".encode()).hexdigest() for variable, text in values.items()}
 
 
-def _options_for_joining_node(options: Options, layout: StorageLayout, digests: Mapping[str, str]) -> SharedOptions:
+def _options_for_joining_node(
+    options: Options, layout: StorageLayout, digests: Mapping[str, str], region: str
+) -> SharedOptions:
     """Return the values to send to a node that has set the options in `digests`. Raises `ClusterError`."""
+    if region:
+        options = dataclasses.replace(options, region=region)
+        if digests.get("REGION") not in (None, option_digests(options)["REGION"]):
+            raise ClusterError(f"The token is for the region {region!r}, but this machine has another REGION.")
     shared, expected = _shared_options(options, layout), option_digests(options)
     if (rotated := load_rotated_secrets(layout)) is not None:
         shared |= rotated.as_options()

@@ -52,6 +52,16 @@ def add_ttl_argument(parser: ArgumentParser) -> None:
     )
 
 
+def add_wait_argument(parser: ArgumentParser, awaited: str) -> None:
+    parser.add_argument(
+        "--wait",
+        type=argument_type(kinds.seconds(0, 86400).parse),
+        default=300.0,
+        metavar="SECONDS",
+        help=f"how long to wait for {awaited} (default: 300)",
+    )
+
+
 def argument_type(parse: Callable[[str], Any]) -> Callable[[str], Any]:
     """Wrap a parser so that argparse shows the value, followed by the message of the parser's ValueError."""
 
@@ -82,7 +92,7 @@ class MemberCommand(ServeCommand, ABC):
         super().add_arguments(parser)
 
     @abstractmethod
-    def primary_store(self, survey: StorageSurvey) -> StorageLayout:
+    def primary_store(self, survey: StorageSurvey, flags: Flags) -> StorageLayout:
         """Return the store for the membership record, or raise `ClusterError` if the stores are unsuitable."""
 
     @abstractmethod
@@ -92,6 +102,12 @@ class MemberCommand(ServeCommand, ABC):
     @abstractmethod
     def check_repetition(self, record: MembershipRecord, flags: Flags) -> None:
         """Raise `ClusterError` unless the command is one that could have written the record."""
+
+    def resume(self, survey: StorageSurvey, flags: Flags) -> None:
+        """Do what a repeated command asks of the stores of an existing member, or raise `ClusterError`."""
+
+    def report(self, message: str) -> None:
+        self.stderr.write(message, style_func=str)
 
     def handle(self, *arguments: Any, **flags: Any) -> None:
         from anvil_site.node.processes.sockets import BindFailed
@@ -163,7 +179,7 @@ class MemberCommand(ServeCommand, ABC):
             if (member := find_member(survey)) is not None:
                 self._repeat(member.record, survey, options, flags)
                 return
-            layout = self.primary_store(survey)
+            layout = self.primary_store(survey, flags)
             lock.claim(layout.root)
             self.enroll(layout, options, flags)
             lock.claim(layout.root)  # Now that the record exists, this also locks out earlier versions.
@@ -185,6 +201,7 @@ class MemberCommand(ServeCommand, ABC):
             else:
                 self.stderr.write("anvil: The changed flags are not remembered, because the primary store is lost.")
         self.stdout.write(f"The node {record.node.name} is already a member of the cluster {record.cluster_id}.")
+        self.resume(survey, flags)
 
 
 def _default_address(options: Options, peers: Sequence[addresses.Endpoint]) -> str:

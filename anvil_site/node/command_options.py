@@ -25,6 +25,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, load_options, option_sources
 from anvil_site.configuration.options import OPTIONS, Options
+from anvil_site.configuration.region_names import former_region_names, region_variables
 from anvil_site.node.processes.environment import RETAINED_VARIABLE
 from anvil_site.node.processes.running_node import is_node_running
 from anvil_site.node.state.recorded_options import RecordedDatabase, RecordedOptions, read_recorded_options
@@ -98,6 +99,7 @@ def record_options(
             for alias, url in urls.items()
         },
         retained_names=None if retained is None else retained.replace(",", " ").split(),
+        former_regions=former_region_names(),
     ).write(layout)
 
 
@@ -124,7 +126,9 @@ def inherit_node_options(command: str, environ: Mapping[str, str]) -> InheritedO
     given = option_sources(environ)
     for variable in SHARED_OPTIONS.keys() & recorded.values.keys():
         text = recorded.values[variable]
-        if variable not in given and variable in recorded.sources:
+        if variable == "REGION" and variable in given and _is_former_region(command, options, recorded):
+            inherited.variables |= region_variables(text)
+        elif variable not in given and variable in recorded.sources:
             inherited.variables[variable] = text
         # A stopped node may start with the command's value next, but it can never change its region.
         elif text != _text(options, variable) and (is_running or variable == "REGION") and _depends(command, variable):
@@ -136,6 +140,11 @@ def inherit_node_options(command: str, environ: Mapping[str, str]) -> InheritedO
     if problems:
         raise InvalidOptions(sorted(problems))
     return inherited
+
+
+def _is_former_region(command: str, options: Options, recorded: RecordedOptions) -> bool:
+    """A recovery is given the name that the region had in the snapshot."""
+    return options.region in recorded.former_regions and command != "recover"
 
 
 def _depends(command: str, variable: str) -> bool:

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
-from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.cluster.membership import ClusterFiles, load_membership
 from anvil_durability.databases.binaries import select_binaries
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, URL_VARIABLES
@@ -32,8 +32,9 @@ from anvil_durability.node_state.startup_checks import refuse_lost_membership
 from anvil_durability.storage_layout import NESTED_STORE, StorageLayout
 from anvil_site.configuration.option_sources import SECRETS_OPTIONAL_VARIABLE, load_options
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.region_names import former_region_names
 from anvil_site.configuration.sign_in_setup import sign_in_config
-from anvil_site.node.cluster.member_stores import export_member_options, is_replicated
+from anvil_site.node.cluster.member_stores import export_member_options, guest_cluster, is_replicated
 from anvil_site.node.processes.environment import remove_libpq_variables
 from anvil_site.node.state.secret_files import secret_file_variables
 
@@ -74,7 +75,8 @@ def open_databases(options: Options, *, may_create: bool = False) -> Options:
     socket_dir = running_socket_dir(layout.postgres)
     if socket_dir is None:
         layout, socket_dir = _run_database(options, may_create=may_create)
-    return use_embedded(layout, socket_url(socket_dir, GLOBAL_DATABASE), socket_url(socket_dir, REGIONAL_DATABASE))
+    global_url = _home_url(layout) or socket_url(socket_dir, GLOBAL_DATABASE)
+    return use_embedded(layout, global_url, socket_url(socket_dir, REGIONAL_DATABASE))
 
 
 def _use_cluster_database(layout: StorageLayout) -> Options:
@@ -82,7 +84,18 @@ def _use_cluster_database(layout: StorageLayout) -> Options:
     from anvil_durability.cluster.database.state import primary_url  # noqa: PLC0415
 
     router = find_router(layout)
-    return use_embedded(layout, primary_url(router, GLOBAL_DATABASE), primary_url(router, REGIONAL_DATABASE))
+    global_url = _home_url(layout) or primary_url(router, GLOBAL_DATABASE)
+    return use_embedded(layout, global_url, primary_url(router, REGIONAL_DATABASE))
+
+
+def _home_url(layout: StorageLayout) -> str | None:
+    """Return the URL of the global database if another region's cluster runs that."""
+    if (record := load_membership(layout)) is None or not record.is_guest:
+        return None
+    from anvil_durability.cluster.database.command_access import find_home_router  # noqa: PLC0415 - only for guests
+    from anvil_durability.cluster.database.state import home_url  # noqa: PLC0415
+
+    return home_url(find_home_router(layout))
 
 
 def _run_database(options: Options, *, may_create: bool) -> tuple[StorageLayout, Path]:
@@ -126,10 +139,15 @@ def install_deployment(options: Options, key_ring: Callable[[], KeyRing] | None 
     deployment.install_factory(lambda: _deployment(options, key_ring))
 
 
-def open_link(options: Options, *, may_use_copy: bool = True, is_lasting: bool = False) -> None:
-    """Let this process notice when it is cut off from the global database. Call this only for external databases."""
+def open_link(options: Options, *, is_embedded: bool, may_use_copy: bool = True, is_lasting: bool = False) -> None:
+    """Let this process notice when it is cut off from the global database, unless one server has both databases."""
+    if is_embedded and options.cluster_secret is None:
+        return
     from control.global_copy.link import LINK, LinkSettings  # noqa: PLC0415
 
+    if is_embedded and not guest_cluster():
+        LINK.region = options.region
+        return
     urls, lifetime = urls_by_alias(options), timedelta(seconds=options.global_copy_seconds)
     LINK.open(
         LinkSettings(options.region, urls[GLOBAL_ALIAS], urls[REGIONAL_ALIAS], lifetime, may_use_copy, is_lasting)
@@ -141,8 +159,8 @@ async def join_link(options: Options, node: RunningNode) -> None:
     from anvil_durability.databases.in_thread import in_thread  # noqa: PLC0415
     from control.global_copy.link import LINK  # noqa: PLC0415
 
-    if not (node.embedded_database or node.is_member):
-        open_link(options, is_lasting=True)
+    open_link(options, is_embedded=node.embedded_database, is_lasting=True)
+    if LINK.settings is not None:
         await in_thread(LINK.settle)
 
 
@@ -158,7 +176,8 @@ def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Dep
 
         notify_nodes = invalidation_sender(layout)
     report = _reports(options.regional_database_replica_url) or list
-    regional = RegionalServices(options.region, RegionalBucketStates(REGIONAL_ALIAS), report, _database_check(options))
+    states = RegionalBucketStates(REGIONAL_ALIAS)
+    regional = RegionalServices(options.region, states, report, _database_check(options), former_region_names())
     accountless = options.accountless_tenant
 
     def explain(question: AccessQuery) -> Explanation:
@@ -181,6 +200,7 @@ def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Dep
         cluster_database=lambda: read_cluster_database(layout),
         global_report=_reports(options.global_database_replica_url),
         sign_in=sign_in_config(options),
+        cluster=guest_cluster(),
     )
 
 

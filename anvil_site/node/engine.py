@@ -24,6 +24,7 @@ from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.resources import usable_resources
 from anvil_site.node.cluster.live_secrets import LiveSecrets, open_secrets
+from anvil_site.node.cluster.member_stores import guest_cluster
 from anvil_site.node.cluster.peers import PeersCallback, region_transport
 from anvil_site.node.cluster.standby_check import StandbyCheck
 from anvil_site.node.connection_budget import SMALL_IDLE_SECONDS
@@ -221,8 +222,10 @@ def _metadata_store(options: Options, node: RunningNode, pool_size: int, *, is_w
 
 
 def member_standby_url(options: Options, node: RunningNode, database: str) -> str | None:
-    """Return the URL for reads during a failover, or None outside a self-managed cluster."""
-    return standby_url(DatabaseFiles(find_layout(options.storage_paths)).sockets, database) if node.is_member else None
+    """Return the URL for reads during a failover, or None unless the node's own cluster runs the database."""
+    if not node.is_member or (database != REGIONAL_DATABASE and guest_cluster()):
+        return None
+    return standby_url(DatabaseFiles(find_layout(options.storage_paths)).sockets, database)
 
 
 def _content_keys(options: Options) -> ContentKeys:

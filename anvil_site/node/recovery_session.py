@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 
 from anvil_durability.databases.binaries import find_binaries, select_binaries
 from anvil_durability.databases.configured_urls import urls_by_alias
@@ -19,6 +20,7 @@ from anvil_durability.snapshots.recovery.procedure import RecoveryRequest, Snaps
 from anvil_durability.snapshots.recovery.selection import select_snapshot
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.options import Options
+from anvil_site.node.cluster.member_stores import guest_cluster
 from anvil_site.node.database_access import install_deployment, open_databases
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.state.command_database import start_database
@@ -67,6 +69,8 @@ def _connect(
         check_external_databases(urls)
     configure_django_databases(urls)
     install_deployment(opened)
+    if guest_cluster():  # Its global database is that of another region.
+        request = replace(request, region_only=True)
     return SnapshotRecovery(opened, node_id, stores, request, notify)
 
 

@@ -6,18 +6,20 @@ import dataclasses
 import logging
 import time
 from collections.abc import Callable
+from urllib.parse import urlsplit
 
 import psycopg
 from django import db
 
 from anvil_durability.backup.rows.snapshot import open_connection
 from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.cluster.addresses import is_loopback
 from anvil_durability.cluster.agent import MemberAgent
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep
 from anvil_durability.cluster.database.status import read_cluster_database_status
 from anvil_durability.cluster.renewal import refresh_in_background
-from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
+from anvil_durability.databases.postgres import REGIONAL_DATABASE
 from anvil_durability.drive_calls import call_on_drive, call_on_drives, describe_os_error
 from anvil_durability.node_state.record import NodeRecord
 from anvil_durability.snapshots.introspection import tables_with_rows
@@ -29,8 +31,10 @@ from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.member_storage import MemberStorage
 from anvil_site.node.state.node_storage import StorageFailure
+from control.global_copy.link import LINK
 from control.services.origin import AuditOrigin
 from control.services.topology import database_roles, nodes
+from dataplane.metadata.database.tables import LEASE
 from dataplane.metadata.database.timeout_connection import is_connection_lost
 
 logger = logging.getLogger("anvil_site.roles.cluster_member")
@@ -52,14 +56,22 @@ class ClusterMemberStorage(MemberStorage):
 
     @property
     def provisions(self) -> bool:
-        return self.membership.is_founder
+        return self.membership.is_founder and not self.membership.is_guest
 
     @property
     def has_accepted_loss(self) -> bool:
         return DatabaseState.load(self.layout).pending == PendingStep.RESET_MEMBERS
 
+    def url_for_others(self, local_url: str, listen_host: str) -> str:
+        parts = urlsplit(local_url)
+        if is_loopback(listen_host) or not is_loopback(parts.hostname or "") or parts.port is None:
+            return local_url
+        return parts._replace(netloc=self.membership.node.endpoint(parts.port)).geturl()
+
     def when_available(self, register: Callable[[], RunningNode], wait: Callable[[float], bool]) -> RunningNode | None:
-        self.start_agent()
+        if self._agent is None:
+            self.start_agent()
+        self._stop_member_agent()
         attempts = 0
         while self._wait_for_database(wait):
             try:
@@ -86,7 +98,7 @@ class ClusterMemberStorage(MemberStorage):
         self._member_agent.start()
         if is_recovered:
             dataclasses.replace(state, pending=PendingStep.NONE).save(self.layout)
-        if not missing_programs():
+        if not missing_programs() and not LINK.is_cut_off:
             database_roles.fill_vacancy(name, self.membership.database_nodes, origin=origin)
         super().finish_start(options)
 
@@ -145,12 +157,9 @@ class ClusterMemberStorage(MemberStorage):
         if DatabaseState.load(self.layout).pending != PendingStep.AWAIT_SNAPSHOT:
             return False
         try:
-            with (
-                open_connection(self.database_url(GLOBAL_DATABASE)) as control,
-                open_connection(self.database_url(REGIONAL_DATABASE)) as regional,
-            ):
-                control.autocommit = regional.autocommit = True
-                return not tables_with_rows(control, ("control_node",)) or is_in_progress(regional)
+            with open_connection(self.database_url(REGIONAL_DATABASE)) as regional:
+                regional.autocommit = True
+                return not tables_with_rows(regional, (LEASE,)) or is_in_progress(regional)
         except (BackupFailed, psycopg.OperationalError):
             return True
 

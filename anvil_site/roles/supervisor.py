@@ -29,16 +29,13 @@ from anvil_durability.cluster.membership import ClusterError
 from anvil_durability.databases.binaries import EmbeddedPostgresError, find_binaries, select_binaries
 from anvil_durability.databases.external_checks import UnsuitableDatabase
 from anvil_durability.databases.mirrors.primary import reports_damage
-from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from anvil_durability.drive_calls import call_on_drive
 from anvil_durability.durable_files import make_private_directory
 from anvil_durability.node_state.mirrored_server import MirroredServer
 from anvil_durability.node_state.primary_store import pass_to_children
 from anvil_durability.node_state.record import NodeRecord
-from anvil_durability.snapshots.start_check import accept_older_database
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import checks
-from anvil_site.apply.at_start import apply_at_start
 from anvil_site.configuration.option_checks import variables_with_comments
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options, option_text
@@ -47,11 +44,8 @@ from anvil_site.configuration.provisioning_options import DISPOSABLE_VARIABLE
 from anvil_site.configuration.resources import RESOURCES_VARIABLE, usable_resources
 from anvil_site.configuration.wrapped_keys import export_server_keys
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
-from anvil_site.node.cluster.copy_upkeep import CopyUpkeep
 from anvil_site.node.cluster.member_stores import is_member
-from anvil_site.node.command_options import record_options
 from anvil_site.node.connection_budget import node_connections
-from anvil_site.node.database_access import use_embedded
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
 from anvil_site.node.processes.load_table import create_load_table
@@ -60,24 +54,18 @@ from anvil_site.node.processes.prefork import prefork, preload_steward
 from anvil_site.node.processes.process_setup import trim_heap
 from anvil_site.node.processes.running_node import RunningNode, remove_status_files
 from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bind_console
-from anvil_site.node.start import provisioning, region_check
 from anvil_site.node.start.banner import format_banner
-from anvil_site.node.start.databases import prepare_databases
 from anvil_site.node.start.memory_limit import MemoryLimit
-from anvil_site.node.start.server_keys import adopt_server_keys
 from anvil_site.node.start.system_limits import check_system_limits, describe_shortage, explain_failed_start
-from anvil_site.node.start.vault_keys import wait_for_server_keys, warn_of_unprotected_keys
+from anvil_site.node.start.vault_keys import wait_for_server_keys
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from anvil_site.observability import logs, metrics_endpoint
 from anvil_site.roles.child_commands import define_children
+from anvil_site.roles.registration import NodePorts, register_node
 from anvil_site.tls.directory import TlsFileError
 from anvil_site.tls.reloading import SharedCertificate, open_certificate
-from control.global_copy.link import LINK
 from control.global_copy.source import CutOff
-from control.services.origin import AuditOrigin
-from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault_rejections import REJECTION_FILE
-from dataplane.erasure.profile import choose_profile
 from dataplane.errors import DomainError
 from dataplane.runtime import failpoints
 from dataplane.runtime.system_limits.scratch_space import directory_for_sockets
@@ -182,21 +170,22 @@ class Supervisor:
 
     def _serve(self) -> int:
         """Serve until a stop signal, starting over whenever the primary store or the database fails."""
-        failure, record = None, None
+        failure, record, is_renamed = None, None, False
         while True:
-            self._starting, self._failure = True, None
+            self._starting, self._failure = not is_renamed, None
             try:
-                node = self._prepare(failure, record)
+                node = self._register_again() if is_renamed else self._prepare(failure, record)
             except (DatabaseError, psycopg.Error, OSError) as error:
                 self._fail_if_storage_failed(error, failure)
             else:
                 self._starting = False
-                if node is not None:
-                    self._supervise(node)
+                if is_renamed := node is not None and self._supervise(node):
+                    continue
             if (failure := self._failure) is None:
                 return 0
-            logger.error("Recovering from a storage failure", extra={"reason": failure.reason})
-            record = self._abandon()
+            if not failure.is_fatal:
+                logger.error("Recovering from a storage failure", extra={"reason": failure.reason})
+            record, is_renamed = self._abandon(), False
 
     def _fail_if_storage_failed(self, error: Exception, earlier: StorageFailure | None) -> None:
         """Treat the error as a storage failure if the primary store has failed or the database is damaged.
@@ -251,70 +240,31 @@ class Supervisor:
         """Open the storage with these arguments and register the node. Return None if the storage fails meanwhile."""
         wait_for_server_keys(self._options)  # After a storage failure, the options have been loaded again.
         storage = self._open_storage(failure, record)
-        return storage.when_available(lambda: self._register(storage, failure), self._pause)
+        accept_loss = self._accept_loss and failure is None
+        return storage.when_available(lambda: self._register(storage, accept_loss=accept_loss), self._pause)
+
+    def _register_again(self) -> RunningNode | None:
+        """Replace the children while the storage stays open. Return None after a stop signal or a storage failure."""
+        storage = self._storage
+        assert storage is not None
+        logger.info("Pausing, because the region is being renamed")
+        children = self._children
+        if self._end_children(self._drain_seconds):
+            return None
+        for child in children:
+            self._remove_gauges(child.last_pid)
+        self._starting = True
+        return storage.when_available(lambda: self._register(storage, accept_loss=False), self._pause)
 
     def _pause(self, seconds: float) -> bool:
         self._wait(seconds)
         return self._failure is None
 
-    def _register(self, storage: NodeStorage, failure: StorageFailure | None) -> RunningNode:
-        layout, identity, stores = storage.layout, storage.identity, storage.stores
+    def _register(self, storage: NodeStorage, *, accept_loss: bool) -> RunningNode:
         api, admin = self._listening[:2]
-        accept_loss = self._accept_loss and failure is None
-        root_hash = provisioning.hash_root_password(self._options) if storage.is_first_start else None
-        self._open_databases(storage, accept_loss=accept_loss)
-        region_check.refuse_deleted_region(self._options, identity.node_id)
-        origin = AuditOrigin(f"node:{identity.node_id}")
-        api_url = self._options.public_api or api.url(self._certificate)
-        admin_url = f"{admin.url(self._certificate)}/admin/"
-        adopt_server_keys(layout, identity.node_id, self._options, accept_loss=accept_loss)
-        if storage.provisions:
-            provisioning.provision(
-                layout,
-                endpoints=provisioning.NodeEndpoints(api_url, admin_url, self._options.region),
-                key_ring=KeyRing(*self._options.secret_keys),
-                origin=origin,
-                options=self._options,
-            )
-        cluster_addresses = tuple(str(address) for address in self._cluster.told) if self._cluster else ()
-        store_ids = [store.store_id for store in stores]
-        region_check.join_region(self._options, identity.node_id, store_ids, accept_loss=accept_loss)
-        records = provisioning.register(
-            identity.node_id,
-            stores,
-            region=self._options.region,
-            api_url=api_url,
-            origin=origin,
-            cell=self._options.cell or "",
-            cluster_addresses=cluster_addresses,
-        )
-        provisioning.apply_options(self._options, layout, origin, root_hash)
-        apply_at_start(self._options, origin)
-        if accept_loss:
-            accept_older_database(self._options, records)
-        self._lost_paths = provisioning.record_faults(identity.node_id, records, self._options.region)
-        CopyUpkeep(self._options.region).prepare()
-        node = RunningNode(
-            pid=os.getpid(),
-            node_id=identity.node_id,
-            region=self._options.region,
-            api_address=str(api.address),
-            api_url=api_url,
-            admin_address=str(admin.address),
-            admin_url=admin_url,
-            socket_dir=str(self._make_socket_dir(layout)),
-            redundancy="" if self._cluster else str(choose_profile(len(records)) or "none"),
-            embedded_database=storage.has_embedded_database,
-            is_member=storage.is_member,
-            stores=records,
-            cluster_addresses=cluster_addresses,
-        )
-        storage.finish_start(self._options)
-        record_options(
-            layout, self._options, has_embedded_database=storage.has_embedded_database, is_cut_off=LINK.is_cut_off
-        )
-        node.write(layout)
-        connections.close_all()  # The supervisor needs no connections after this point.
+        told = tuple(str(address) for address in self._cluster.told) if self._cluster else ()
+        ports = NodePorts(api, admin, self._certificate, told, self._make_socket_dir(storage.layout))
+        self._options, node, self._lost_paths = register_node(self._options, storage, ports, accept_loss=accept_loss)
         return node
 
     def _open_storage(self, failure: StorageFailure | None, record: NodeRecord | None) -> NodeStorage:
@@ -356,22 +306,14 @@ class Supervisor:
             folder=folder,
         )
 
-    def _open_databases(self, storage: NodeStorage, *, accept_loss: bool) -> None:
-        """Connect Django to the databases, check the server keys and apply migrations."""
-        if storage.has_embedded_database:
-            url = storage.database_url
-            self._options = use_embedded(storage.layout, url(GLOBAL_DATABASE), url(REGIONAL_DATABASE))
-            wait_for_server_keys(self._options)  # The key file may hold a ciphertext.
-        warn_of_unprotected_keys(self._options)
-        prepare_databases(self._options, storage, accept_loss=accept_loss)
-
     def _make_socket_dir(self, layout: StorageLayout) -> Path:
         """Create the directory for Unix sockets: `run/`, or a private temporary directory if that path is too long."""
         make_private_directory(layout.run)
         (layout.run / REJECTION_FILE).unlink(missing_ok=True)  # After a restart, the node tries Vault again.
         if len(os.fsencode(str(layout.run))) <= _SOCKET_DIR_LIMIT_BYTES:
             return layout.run
-        self._short_socket_dir = tempfile.TemporaryDirectory(prefix="anvil-", dir=directory_for_sockets())
+        if self._short_socket_dir is None:
+            self._short_socket_dir = tempfile.TemporaryDirectory(prefix="anvil-", dir=directory_for_sockets())
         return Path(self._short_socket_dir.name)
 
     def _define_children(self) -> tuple[list[ChildProcess], ChildProcess]:
@@ -405,8 +347,8 @@ class Supervisor:
 
     # Supervision
 
-    def _supervise(self, node: RunningNode) -> None:
-        """Keep the children running until a stop signal arrives or `_failure` is set."""
+    def _supervise(self, node: RunningNode) -> bool:
+        """Keep the children running until a stop signal or a failure. Return True if the region is being renamed."""
         assert self._storage is not None
         workers, steward = self._define_children()
         self._children = list(dict.fromkeys([*workers, steward]))
@@ -423,14 +365,16 @@ class Supervisor:
             if signals.intersection(_STOP_SIGNALS):
                 logger.info("Draining", extra={"drain_seconds": self._options.drain_seconds})
                 self._failure = None
-                return
+                return False
+            if signal.SIGUSR1 in signals and self._failure is None:
+                return True
             if signal.SIGHUP in signals:
                 self._reload()
             self._restart_postgres(self._storage.database)
             if serving and steward.was_ready and self._failure is None:
                 self._storage.maintain()
             if self._failure is not None:
-                return
+                break
             self._reap_orphans()
             for child in self._children:
                 if (status := child.exited()) is not None:
@@ -447,6 +391,7 @@ class Supervisor:
                     layout = self._storage.layout
                     sys.stdout.write(format_banner(node, layout, self._options, self._lost_paths, self._certificate))
                     sys.stdout.flush()
+        return False
 
     def _on_child_exit(self, child: ChildProcess, status: int, workers: list[ChildProcess]) -> None:
         """Log a child's exit and clean up after it.
@@ -521,18 +466,15 @@ class Supervisor:
         record = self._storage.abandon()
         self._storage = self._layout = None
         self._configure_logs()
-        if self._stop_children(_ABANDON_SECONDS):
+        if self._end_children(_ABANDON_SECONDS):
             raise _StopRequested
-        self._children = []
-        while self._shared_memory_fds:
-            os.close(self._shared_memory_fds.pop())
         connections.close_all()
         os.environ.clear()
         os.environ.update(self._environ)
         self._options = load_options(os.environ)
         return record
 
-    def _stop_children(self, timeout_seconds: float) -> bool:
+    def _end_children(self, timeout_seconds: float) -> bool:
         """Stop the children, by force after the deadline or a stop signal. Return whether such a signal came."""
         for child in self._children:
             child.send(signal.SIGTERM)
@@ -546,18 +488,24 @@ class Supervisor:
             if child.ready_fd is not None:
                 self._selector.unregister(child.ready_fd)
                 child.close_pipe()
+        self._children = []
+        while self._shared_memory_fds:
+            os.close(self._shared_memory_fds.pop())
         if self._short_socket_dir is not None:
             self._short_socket_dir.cleanup()
             self._short_socket_dir = None
         return is_interrupted
 
+    @property
+    def _drain_seconds(self) -> float:
+        return self._options.drain_notice_seconds + self._options.drain_seconds + _SHUTDOWN_GRACE_SECONDS
+
     def _stop(self) -> None:
         """Drain the children and release the node's resources. This is also safe after a partial start."""
         for listening in self._listening:
             listening.socket.close()  # Clients are refused once the workers have closed their copies.
-        seconds = self._options.drain_notice_seconds + self._options.drain_seconds + _SHUTDOWN_GRACE_SECONDS
         is_disposable = DISPOSABLE_VARIABLE in os.environ
-        self._stop_children(0.0 if is_disposable else seconds)
+        self._end_children(0.0 if is_disposable else self._drain_seconds)
         if self._storage is not None:
             (self._storage.abandon if is_disposable else self._storage.close)()
         if self._cluster is not None:
@@ -575,7 +523,7 @@ class Supervisor:
             end.setblocking(False)
         signal.set_wakeup_fd(self._wakeup_writer.fileno(), warn_on_full_buffer=False)
         self._selector.register(self._wakeup, selectors.EVENT_READ, None)
-        for signum in (*_STOP_SIGNALS, signal.SIGHUP, signal.SIGCHLD):
+        for signum in (*_STOP_SIGNALS, signal.SIGHUP, signal.SIGUSR1, signal.SIGCHLD):
             signal.signal(signum, self._on_signal)
 
     def _on_signal(self, number: int, _: FrameType | None) -> None:

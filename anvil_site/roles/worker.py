@@ -326,6 +326,7 @@ def _relay_keys(engine: Engine) -> RelayKeys | None:
 def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoints) -> GatewaySettings:
     return GatewaySettings(
         region=options.region,
+        former_regions=get_deployment().regional.former_names,
         accepts_any_region=ANY_REGION_VARIABLE in os.environ,
         accepts_minio_policies=SERVER_MODE_VARIABLE in os.environ,
         region_endpoints=regions.urls,

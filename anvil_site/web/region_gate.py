@@ -30,7 +30,7 @@ class RegionGate(MiddlewareMixin):
     """Must follow the middleware for messages, and precede all that reads the session, which the copy lacks."""
 
     def __init__(self, get_response: Callable[..., Any]) -> None:
-        if LINK.settings is None:
+        if LINK.region is None:
             raise MiddlewareNotUsed
         super().__init__(get_response)
 

@@ -104,7 +104,7 @@ class DjangoDirectory:
         self._regional = regional
         self._prepare = prepare
         self._link_switches = LINK.switches
-        # A self-managed cluster is the only region, and the check could wait for its primary.
+        # Only a region that runs the global database has a standby. It cannot be replaced, and the check could wait.
         self._load_buckets = load_buckets if standby else partial(_load_buckets_if_current, regional=regional)
         readers = threads or OrmThreadPool("directory-read", READ_THREADS, repeatable=True)
         self._readers = readers if standby is None else StandbyThreadPool(readers, standby)
@@ -172,6 +172,7 @@ class DjangoDirectory:
             external=external.get,
             administrator=cache("administrators", partial(self._readers.submit, self._load_administrator)).get,
             capacity_bytes=capacity_bytes,
+            region_names=(*self._regional.former_names, self._regional.region),
         )
 
     def close(self) -> None:

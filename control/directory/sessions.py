@@ -5,9 +5,10 @@ An instance belongs to one event loop. A resolved credential is cached until its
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import NamedTuple
 
+from dataplane.access.policy.region_names import loses_region
 from dataplane.access.sessions import SessionClaims, open_claims, session_credential
 from dataplane.contracts.identity import PrincipalKind, SessionSource
 from dataplane.contracts.principals import Credential, Principal
@@ -34,13 +35,15 @@ class SessionResolver:
         external: Callable[[str], Awaitable[str | None]],
         administrator: Callable[[str], Awaitable[Principal | None]],
         capacity_bytes: int,
+        region_names: Sequence[str] = (),
     ) -> None:
         """Create the resolver.
 
         The callables are cached lookups: `credential` by access key, `role` and `app` by ID, `administrator` by the
         tenant's ID, and `console_user` and `external` by the keys that `load_console_user` and
-        `load_external_source` take.
+        `load_external_source` take. `region_names` are all that the node's region has had, ending with the present one.
         """
+        self._region_names = region_names
         self._external = external
         self._administrator = administrator
         self._console_user = console_user
@@ -59,6 +62,8 @@ class SessionResolver:
         claims = open_claims(self._key_ring, token) if cached is None else cached.claims
         if claims.access_key != access_key:
             raise InvalidToken("it belongs to another access key")
+        if cached is None:
+            self._refuse_outdated_policies(claims)
         parent = await self._parent_principal(claims)
         if parent is None:
             return None
@@ -75,6 +80,12 @@ class SessionResolver:
             return True
         suffix = "/narrow" if source.has_narrow_trust else ""
         return await self._external(f"{source.provider_id}/{source.person}{suffix}") is not None
+
+    def _refuse_outdated_policies(self, claims: SessionClaims) -> None:
+        """A token's policies cannot be checked when the region is renamed, and a Deny in them could cease to apply."""
+        names = self._region_names
+        if len(names) > 1 and any(loses_region(text, names[:-1], names[-1]) for text in claims.policies or ()):
+            raise InvalidToken(f"its policy names this region by a former name, and not as {names[-1]!r}")
 
     async def _is_valid(self, source: SessionSource) -> bool:
         if not source.access_key:

@@ -79,7 +79,7 @@ class ControlCommand(AnvilCommand, ABC):
         """Say if the command has used the region's copy, and fail if a revocation has not reached every region."""
         from control.global_copy.link import LINK  # noqa: PLC0415 - parsing the arguments does without
 
-        if LINK.settings is None:
+        if LINK.region is None:
             return
         from control.services.topology import region_copies  # noqa: PLC0415 - has models
 
@@ -92,7 +92,7 @@ class ControlCommand(AnvilCommand, ABC):
             )
         if LINK.is_cut_off:
             self.stderr.write(f"anvil: warning: {region_copies.describe_cut()}")
-        elif info.revokes and (unreached := region_copies.await_delivery(LINK.settings.region, _DELIVERY_SECONDS)):
+        elif info.revokes and (unreached := region_copies.await_delivery(LINK.region, _DELIVERY_SECONDS)):
             raise CommandError(" ".join(["The change is saved.", *map(str, unreached)]), returncode=EXIT_FAILURE)
 
     def origin(self, options: Mapping[str, Any]) -> AuditOrigin:

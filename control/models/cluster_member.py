@@ -1,4 +1,4 @@
-"""The members and join tokens of a cluster that was created by `anvil cluster init`."""
+"""The members and join tokens of the clusters that `anvil cluster init` has created. Each region can have one."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ class MemberRole(models.TextChoices):
 class ClusterMember(models.Model):
     """A machine that has joined the cluster. The row outlives a removal, so that its name and key are never reused."""
 
+    cluster = models.CharField(max_length=32, blank=True, default="", db_default="")
+    """The ID of the member's cluster, or "" for the cluster that has the global database."""
     name = models.CharField(max_length=63, db_collation="C")
     address = models.CharField(max_length=253)
     port = models.PositiveIntegerField()
@@ -36,7 +38,7 @@ class ClusterMember(models.Model):
     class Meta:
         ordering = ["id"]
         default_permissions = ()
-        constraints = [models.UniqueConstraint(fields=["name"], name="cluster_member_name_unique")]
+        constraints = [models.UniqueConstraint(fields=["cluster", "name"], name="cluster_member_name_unique")]
 
     def __str__(self) -> str:
         return self.name
@@ -46,6 +48,12 @@ class ClusterToken(models.Model):
     """A join token. Only the hash of its secret is stored."""
 
     digest = models.CharField(max_length=64, primary_key=True, db_collation="C")
+    cluster = models.CharField(max_length=32, blank=True, default="", db_default="")
+    """The cluster that has issued the token, as in `ClusterMember`."""
+    region = models.CharField(max_length=63, blank=True, default="", db_default="")
+    """The region that the token adds, or "" if it adds a machine."""
+    replaces_site = models.BooleanField(default=False, db_default=False)
+    """Whether new machines may take the region from those that it has."""
     expires_at = models.DateTimeField()
     used_by = models.ForeignKey(ClusterMember, on_delete=models.CASCADE, related_name="+", null=True, blank=True)
 

@@ -14,6 +14,14 @@ class Region(models.Model):
     Numbers are never reused, because blob rows refer to them. The column is wider than `Store.number` so that it can
     hold the value after the largest one.
     """
+    former_names = models.JSONField(default=list, db_default=[], editable=False)
+    """The names that the region has had, oldest first. They still stand for it, and no other region can take them."""
+    renaming_until = models.DateTimeField(null=True, editable=False)
+    """The time until which a command may rename the region. Its nodes pause meanwhile."""
+    paused_nodes = models.JSONField(default=list, db_default=[], editable=False)
+    """The IDs of the nodes that have paused for that."""
+    cluster = models.CharField(max_length=32, default="", db_default="", editable=False)
+    """The ID of the self-managed cluster that a token has added as this region, or ""."""
     database_id = models.UUIDField(null=True, editable=False)
     """The ID of the regional database on which the last node started."""
     database_since = models.DateTimeField(null=True, editable=False)

@@ -19,7 +19,7 @@ from control.services.buckets import bucket_phases, unclaimed_buckets
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from control.services.region_status import RegionState, RegionStatus
-from control.services.topology import event_targets, former_regions
+from control.services.topology import event_targets, former_regions, guest_clusters
 from control.services.topology.node_names import name_of
 from control.services.topology.node_versions import LAST_RELEASE
 from control.services.topology.nodes import LOST_AFTER_SECONDS
@@ -68,6 +68,7 @@ def may_be_lost(status: RegionStatus) -> bool:
 def check_retirement(status: RegionStatus) -> None:
     """Raise the `Conflict` for which `retire` would refuse the region."""
     name = status.name
+    _refuse_home(status)
     if may_be_lost(status):
         raise Conflict(
             f"The region {name!r} is not running, so it cannot confirm that it is empty. Start one of its nodes, or "
@@ -92,6 +93,7 @@ def check_retirement(status: RegionStatus) -> None:
 
 def check_loss(status: RegionStatus) -> None:
     """Raise the `Conflict` for which `give_up` would refuse the region."""
+    _refuse_home(status)
     if status.is_local:
         raise Conflict(f"This node belongs to the region {status.name!r}. Give it up through another region.")
     if status.state in _RUNNING:
@@ -99,6 +101,11 @@ def check_loss(status: RegionStatus) -> None:
             f"The region {status.name!r} is not lost: it was seen at {localtime(status.last_seen_at):%H:%M:%S %Z}. It "
             f"can be given up once it has been silent for {LOST_AFTER_SECONDS / 60:g} minutes."
         )
+
+
+def _refuse_home(status: RegionStatus) -> None:
+    if guest_clusters.is_home(status.row):
+        raise Conflict(f"The region {status.name!r} cannot be deleted, because it runs the global database.")
 
 
 def _require_empty_database(name: str) -> None:

@@ -113,8 +113,8 @@ def problems_elsewhere(regions: Iterable[RegionStatus]) -> list[str]:
     if LINK.is_cut_off:
         return [region_copies.describe_cut()]
     found = [each.problem for each in regions if each.problem and not each.is_local]
-    if LINK.settings is not None:
-        found += [str(each) for each in region_copies.unreached(LINK.settings.region) if each.is_away]
+    if LINK.region is not None:
+        found += [str(each) for each in region_copies.unreached(LINK.region) if each.is_away]
     return found
 
 

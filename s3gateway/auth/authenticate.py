@@ -70,7 +70,7 @@ class Authenticator:
     def __init__(self, directory: Directory, settings: GatewaySettings) -> None:
         self._directory = directory
         self._settings = settings
-        self._regions = frozenset({settings.region, FALLBACK_REGION, ""})
+        self._regions = frozenset({settings.region, *settings.former_regions, FALLBACK_REGION, ""})
         self._keys: dict[tuple[str, str, str, str], tuple[str, bytes]] = {}
 
     async def authenticate(

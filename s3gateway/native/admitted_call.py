@@ -72,7 +72,7 @@ class AdmittedCall:
         assert principal is not None, "native calls have a caller"
         if region in settings.region_endpoints and region != settings.region:
             raise WrongRegion(name, region, next(iter(settings.region_endpoints[region]), ""))
-        if region not in ("", settings.region):
+        if region not in ("", settings.region, *settings.former_regions):
             raise InvalidArgument("region", region, f"this node makes buckets in {settings.region!r}")
         with translate_errors(call):
             return await call.directory.create_bucket(

@@ -142,7 +142,7 @@ def _check_region(call: Call, constraint: str, document: bytes) -> None:
     """
     region = call.settings.region
     requested = "eu-west-1" if constraint == _EUROPE else constraint
-    may_be_alias = requested == "us-east-1" or call.settings.accepts_any_region
+    may_be_alias = requested in ("us-east-1", *call.settings.former_regions) or call.settings.accepts_any_region
     if requested in ("", region) or (may_be_alias and requested not in call.settings.region_endpoints):
         return
     if requested in call.settings.region_endpoints:

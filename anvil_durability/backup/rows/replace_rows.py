@@ -24,6 +24,7 @@ TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
 _REGION: Final = "control_region"
 _OWN_COLUMNS: Final = ", ".join(
     [
+        "cluster",
         "database_id",
         "database_since",
         "next_store_number",

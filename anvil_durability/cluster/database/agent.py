@@ -22,6 +22,7 @@ from anvil_durability.cluster.database.agent_process import REOPEN_STATUS
 from anvil_durability.cluster.database.clients import ServiceError
 from anvil_durability.cluster.database.configuration import ServerSizes
 from anvil_durability.cluster.database.copies import LocalCopies, WalEnd, newest_copy
+from anvil_durability.cluster.database.home_route import HomeRoute
 from anvil_durability.cluster.database.report import AgentReport, find_primary, is_database_full, summarize
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.routing.forwarder import ForwarderSettings
@@ -121,6 +122,7 @@ class DatabaseAgent:
             ForwarderSettings(self._record.node, str(layout.root), str(sockets), generation, shared),
         )
         self._router = Router(self._tls, sockets, generation, local, forwarders)
+        self._home = HomeRoute(layout, sockets) if self._record.is_guest else None
 
     def run(self, listener: socket.socket) -> int:
         """Run until a signal arrives or the supervisor must reopen the database. Return the exit status."""

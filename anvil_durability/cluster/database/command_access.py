@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from anvil_durability.cluster.database.copies import WalEnd
+from anvil_durability.cluster.database.home_route import open_home_router
 from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.routing.relay import Stream
 from anvil_durability.cluster.database.routing.router import Router
@@ -22,12 +23,14 @@ from anvil_durability.cluster.database.routing.sessions import NO_PRIMARY
 from anvil_durability.cluster.database.routing.tunnel import CONNECTION_ERRORS, TlsContexts, open_tunnel, request_report
 from anvil_durability.cluster.database.state import (
     HOLD_SECONDS,
+    HOME_PORT,
     PRIMARY_PORT,
     DatabaseFiles,
     DatabaseState,
     socket_path,
 )
-from anvil_durability.cluster.membership import ClusterFiles, Member, require_membership
+from anvil_durability.cluster.home import HomeRecord
+from anvil_durability.cluster.membership import ClusterFiles, HomeFiles, Member, require_membership
 from anvil_durability.cluster.renewal import explain_refusal
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from dataplane.runtime.system_limits.scratch_space import directory_for_sockets
@@ -39,11 +42,9 @@ _INSPECTION_SECONDS = 300.0
 def find_router(layout: StorageLayout) -> Path:
     """Return the socket directory of the node's router, or start one in this process. Raises `StorageError`."""
     files = DatabaseFiles(layout)
-    with socket.socket(socket.AF_UNIX) as probe:
-        if files.available.exists() and probe.connect_ex(str(socket_path(files.sockets, PRIMARY_PORT))) == 0:
-            return files.sockets
-    directory = Path(tempfile.mkdtemp(prefix="anvil-", dir=directory_for_sockets()))
-    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    if files.available.exists() and _is_listening(files.sockets, PRIMARY_PORT):
+        return files.sockets
+    directory = _temporary_directory()
     router = Router(TlsContexts(ClusterFiles(layout)), directory, DatabaseState.load(layout).generation)
     router.configure(known_hosts(layout), {})
     deadline = time.monotonic() + HOLD_SECONDS
@@ -53,6 +54,30 @@ def find_router(layout: StorageLayout) -> Path:
             raise StorageError(explain_refusal(layout, known_hosts(layout) - router.reports.keys()) or NO_PRIMARY)
         time.sleep(0.05)
     atexit.register(router.close)
+    return directory
+
+
+def find_home_router(layout: StorageLayout) -> Path:
+    """Return the directory of a guest's router for the global database, as `find_router` does. A cut is no error."""
+    if _is_listening(sockets := DatabaseFiles(layout).sockets, HOME_PORT):
+        return sockets
+    if refusal := HomeRecord.load(layout).refusal:
+        raise StorageError(refusal)
+    if not HomeFiles(layout).certificate.exists():
+        raise StorageError("This node has not reached the global database yet. Start it with `anvil serve`.")
+    directory = _temporary_directory()
+    atexit.register(open_home_router(layout, directory, TlsContexts(HomeFiles(layout))).close)
+    return directory
+
+
+def _is_listening(directory: Path, port: int) -> bool:
+    with socket.socket(socket.AF_UNIX) as probe:
+        return probe.connect_ex(str(socket_path(directory, port))) == 0
+
+
+def _temporary_directory() -> Path:
+    directory = Path(tempfile.mkdtemp(prefix="anvil-", dir=directory_for_sockets()))
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
     return directory
 
 

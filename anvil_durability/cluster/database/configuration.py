@@ -46,6 +46,11 @@ class ServerSizes:
     """Connections are reserved in steps of this many nodes, because raising the limit requires a restart."""
 
 
+def planned_connections(record: MembershipRecord, node_connections: int, planned_nodes: int) -> int:
+    """Return the server's limit, which leaves room for the members and guests that join before its next restart."""
+    return -(-(record.member_count + record.guest_count) // planned_nodes) * planned_nodes * node_connections
+
+
 def shared_settings(
     current: Mapping[str, Any],
     record: MembershipRecord,
@@ -57,12 +62,11 @@ def shared_settings(
     used_connections: int = 0,
 ) -> dict[str, Any]:
     """Return the settings for etcd. Strict mode and the connection limit are never lowered."""
-    nodes = -(-record.member_count // planned_nodes) * planned_nodes
     connections = current.get("postgresql", {}).get("parameters", {}).get("max_connections", 0)
     if used_connections > 0.9 * connections:  # Other nodes have more workers than this one.
         node_connections = max(node_connections, _LARGE_NODE_CONNECTIONS)
-    if connections < record.member_count * node_connections:
-        connections = nodes * node_connections
+    if connections < (record.member_count + record.guest_count) * node_connections:
+        connections = planned_connections(record, node_connections, planned_nodes)
     return {
         **current,
         "ttl": 20,  # This is Patroni's minimum.

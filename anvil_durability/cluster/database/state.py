@@ -11,7 +11,7 @@ from pathlib import Path
 
 from anvil_durability.cluster.database.anchor import anchored
 from anvil_durability.cluster.membership import ClusterFiles, Member
-from anvil_durability.databases.postgres import EmbeddedPostgres, socket_url
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, EmbeddedPostgres, socket_url
 from anvil_durability.durable_files import write_private
 from anvil_durability.storage_layout import StorageError, StorageLayout
 
@@ -19,6 +19,7 @@ MANUAL = "docs/operate/nodes.md"
 SERVER_PORT = 5432
 AGENT_PORT = 6434
 STANDBY_PORT = 6433
+HOME_PORT = 6431
 PRIMARY_PORT = 6432
 """Like all port numbers in this module, this only names a Unix socket."""
 _PEER_PORTS = range(10000, 65000)
@@ -125,10 +126,15 @@ def socket_path(directory: Path, port: int) -> Path:
     return directory / f".s.PGSQL.{port}"
 
 
-def primary_url(directory: Path, database: str) -> str:
+def primary_url(directory: Path, database: str, port: int = PRIMARY_PORT) -> str:
     """Return the URL of a database on the primary, through the router that listens in `directory`."""
-    options = f"port={PRIMARY_PORT}&target_session_attrs=read-write&connect_timeout={_CONNECT_SECONDS}"
+    options = f"port={port}&target_session_attrs=read-write&connect_timeout={_CONNECT_SECONDS}"
     return f"{socket_url(directory, database)}&{options}"
+
+
+def home_url(directory: Path) -> str:
+    """Return the URL of a guest's global database."""
+    return primary_url(directory, GLOBAL_DATABASE, HOME_PORT)
 
 
 def standby_url(directory: Path, database: str) -> str:

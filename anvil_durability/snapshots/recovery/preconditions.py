@@ -68,14 +68,17 @@ def lock_unused_regional(regional: Connection) -> None:
         )
 
 
-def require_region(control: Connection, region: str) -> None:
-    """Raise `BackupFailed` unless the global database knows the region."""
-    query = "SELECT FROM control_region WHERE name = %s"
-    if not has_table(control, "control_region") or control.execute(query, [region]).fetchone() is None:
+def require_region(control: Connection, region: str) -> str:
+    """Return the present name of a region, or raise `BackupFailed` if the global database does not know it."""
+    # The database may have the schema of the last release, which lacks the column.
+    query = "SELECT name FROM control_region AS r WHERE name = %(name)s OR to_jsonb(r) -> 'former_names' ? %(name)s"
+    row = control.execute(query, {"name": region}).fetchone() if has_table(control, "control_region") else None
+    if row is None:
         raise BackupFailed(
             f"--region-only needs a global database that knows the region {region!r}, and this one does not. Check "
             "GLOBAL_DATABASE_URL, or leave out --region-only to recover both databases."
         )
+    return str(row[0])
 
 
 def loaded_snapshot(control: Connection, token: str) -> str | None:

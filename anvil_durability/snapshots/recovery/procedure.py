@@ -68,6 +68,8 @@ class SnapshotRecovery:
         notify: Callable[[str], None],
     ) -> None:
         self._options = options
+        self._region = options.region
+        """The region's name in the global database, which may be newer than the snapshot."""
         self._urls = urls_by_alias(options)
         self._stores = stores
         self._request = request
@@ -118,7 +120,7 @@ class SnapshotRecovery:
             else:
                 preconditions.require_empty_regional(control, regional)
             if self._request.region_only:
-                preconditions.require_region(control, self._options.region)
+                self._region = preconditions.require_region(control, self._options.region)
             elif loaded is None:
                 preconditions.require_empty_global(control)
             return loaded
@@ -159,7 +161,9 @@ class SnapshotRecovery:
             self._notify(
                 f"Restoring the snapshot {choice.contents.layout.name}, taken {instant:%Y-%m-%d %H:%M:%S} UTC."
             )
-            restoration = SnapshotRestore(self._options, files, choice, reported, self._request.origin)
+            restoration = SnapshotRestore(
+                self._options, files, choice, reported, region=self._region, origin=self._request.origin
+            )
             token = staging.read_token(reader)
             region_only = self._request.region_only
             return restoration.run(

@@ -74,9 +74,11 @@ class SnapshotRestore:
         files: ShardFiles,
         choice: SnapshotSelection,
         reported: Sequence[staging.ReportedNode],
+        *,
+        region: str,
         origin: AuditOrigin,
     ) -> None:
-        self._region = options.region
+        self._region = region
         self._urls = urls_by_alias(options)
         self._ring = KeyRing(*options.secret_keys)
         self._files = files

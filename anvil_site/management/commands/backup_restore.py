@@ -155,13 +155,13 @@ class Command(BackupCommand):
         from anvil_durability.backup.paused_work import paused_work, resume_instructions
         from anvil_durability.backup.restore import BackupRestoreRequest, restore
         from anvil_site.management.local_node import require_local_node
+        from anvil_site.node.cluster.member_stores import guest_cluster
         from anvil_site.node.drives.store_states import POLL_INTERVAL_SECONDS
         from anvil_site.node.features.storage.backups import restore_destination
 
-        progress, request = (
-            BackupProgress(),
-            BackupRestoreRequest(self.origin(given), given["region_only"], given["without_pgvector"]),
-        )
+        region_only = given["region_only"] or bool(guest_cluster())  # A guest's global database is another region's.
+        request = BackupRestoreRequest(self.origin(given), region_only, given["without_pgvector"])
+        progress = BackupProgress()
         destination = restore_destination(options, require_local_node())
         losses = run_with_progress(restore(destination, target, manifest, progress, request=request), progress)
         if request.region_only:  # Workers may refuse uploads until they have seen that the former nodes are drained.

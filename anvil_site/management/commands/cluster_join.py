@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING
 from django.core.management.base import CommandError
 
 from anvil_durability.cluster.membership import ClusterError, MembershipRecord
-from anvil_site.configuration import option_kinds as kinds
-from anvil_site.management.member_command import Flags, MemberCommand, argument_type
+from anvil_site.management.member_command import Flags, MemberCommand, add_wait_argument
 from control.management.output import EXIT_USAGE
 
 if TYPE_CHECKING:
@@ -36,13 +35,7 @@ class Command(MemberCommand):
         source.add_argument(
             "--token-file", type=Path, metavar="PATH", help="read the token from this file, or - for standard input"
         )
-        parser.add_argument(
-            "--wait",
-            type=argument_type(kinds.seconds(0, 86400).parse),
-            default=300.0,
-            metavar="SECONDS",
-            help="how long to wait for the token file, and then for the cluster (default: 300)",
-        )
+        add_wait_argument(parser, "the token file, and then for the cluster")
         super().add_arguments(parser)
 
     def check_repetition(self, record: MembershipRecord, flags: Flags) -> None:
@@ -52,7 +45,7 @@ class Command(MemberCommand):
                 f"{record.cluster_id}. Start the node with `anvil serve`, or pass empty storage paths."
             )
 
-    def primary_store(self, survey: StorageSurvey) -> StorageLayout:
+    def primary_store(self, survey: StorageSurvey, flags: Flags) -> StorageLayout:
         from anvil_site.node.cluster.member_stores import layout_for_joining
 
         return layout_for_joining(survey)
@@ -62,7 +55,7 @@ class Command(MemberCommand):
 
         token = _given_token(flags) or self._wait_for_token(flags)
         candidate = self.candidate(layout, options, flags, token.endpoints)
-        record = join_cluster(candidate, token, wait_seconds=flags["wait"], report=self._report)
+        record = join_cluster(candidate, token, wait_seconds=flags["wait"], report=self.report)
         node = record.node
         self.stdout.write(
             f"Joined the cluster {record.cluster_id} as the {record.role} node {node.name} at {node.address}."
@@ -73,15 +66,12 @@ class Command(MemberCommand):
         if path is None or str(path) == "-":
             message = "A join token is required. `anvil cluster token` prints one on any node of the cluster."
             raise CommandError(message, returncode=EXIT_USAGE)
-        self._report(f"Waiting for a token in {path}.")
+        self.report(f"Waiting for a token in {path}.")
         while (token := _given_token(flags)) is None:
             if time.monotonic() >= deadline:
                 raise ClusterError(f"{path} is missing or empty. Create it with `anvil cluster token --token-file`.")
             time.sleep(_POLL_SECONDS)
         return token
-
-    def _report(self, message: str) -> None:
-        self.stderr.write(message, style_func=str)
 
 
 def _given_token(flags: Flags) -> JoinToken | None:

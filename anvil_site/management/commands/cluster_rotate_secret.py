@@ -25,7 +25,7 @@ _ACTIONS = {"ACCEPT": "accept the new secret", "SWITCH": "sign with the new secr
 
 class Command(ControlCommand):
     help = (
-        "Replace CLUSTER_SECRET on all nodes of a self-managed cluster without a restart, or resume an unfinished "
+        "Replace CLUSTER_SECRET on the self-managed nodes of all regions without a restart, or resume an unfinished "
         "rotation. Exit 0: all nodes, except for skipped ones, refuse the old secret."
     )
     modifies_state = True
@@ -53,12 +53,12 @@ class Command(ControlCommand):
                 "docs/security/keys.md.",
                 returncode=EXIT_FAILURE,
             )
-        if reason := _refusal({member.name: member for member in secret_rotation.participants()}, given["skip"]):
+        if reason := _refusal(secret_rotation.participants(), given["skip"]):
             raise CommandError(f"{reason} Nothing was changed.", returncode=EXIT_FAILURE)
         if secret_rotation.is_unfinished():
             self.stderr.write("Resuming the unfinished rotation.", style_func=str)
         skipped = self._complete(secret_rotation.begin(origin=self.origin(given)), given)
-        rotated = [member.name for member in secret_rotation.participants() if member.name not in skipped]
+        rotated = [name for name in secret_rotation.participants() if name not in skipped]
         self.show({"rotated": rotated, "skipped": list(skipped)})
 
     def _complete(self, version: int, given: dict[str, Any]) -> tuple[str, ...]:

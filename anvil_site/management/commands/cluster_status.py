@@ -246,8 +246,7 @@ def _document(layout: StorageLayout) -> dict[str, Any]:
     os.environ.setdefault("PGCONNECT_TIMEOUT", f"{_TIMEOUT_SECONDS:.0f}")
     configured = load_options(os.environ)
     given = open_databases(configured, may_create=False)
-    if not configured.embedded_database:
-        open_link(given)
+    open_link(given, is_embedded=configured.embedded_database)
     configure_django_databases(urls_by_alias(given))
     install_deployment(given)
     try:

@@ -33,7 +33,7 @@ class Command(MemberCommand):
     def check_repetition(self, record: MembershipRecord, flags: Flags) -> None:
         """Accept every record, because a pod always has the same command."""
 
-    def primary_store(self, survey: StorageSurvey) -> StorageLayout:
+    def primary_store(self, survey: StorageSurvey, flags: Flags) -> StorageLayout:
         from anvil_site.node.cluster.member_stores import layout_for_joining
 
         return layout_for_joining(survey)

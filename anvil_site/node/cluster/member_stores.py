@@ -26,6 +26,7 @@ from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 
+_GUEST_VARIABLE = "ANVIL_INTERNAL_GUEST_CLUSTER"
 _RELATIVE = ClusterFiles(StorageLayout(Path()))
 _RECORD, _SECRETS = str(_RELATIVE.record), str(_RELATIVE.secrets)
 
@@ -48,9 +49,9 @@ def member_environment(environ: Mapping[str, str]) -> dict[str, str]:
                 "has replaced the secret. Remove them from this node's options.\n"
             )
         return complete
-    for path, is_joining in call_on_drives(survey.found, _is_joining).items():
-        if is_joining is True:
-            raise StorageError(f"{path} has begun to join a cluster. Repeat `anvil cluster join` to finish.")
+    for path, command in call_on_drives(survey.found, _unfinished_command).items():
+        if command and isinstance(command, str):
+            raise StorageError(f"{path} has begun to join a cluster. Repeat `{command}` to finish.")
     return dict(environ)
 
 
@@ -69,10 +70,18 @@ def variables_for_command(environ: Mapping[str, str]) -> dict[str, str]:
 
 def export_member_options(layout: StorageLayout) -> dict[str, str]:
     """Add a member's options to the environment. Return its seed variables, which are valid only with database URLs."""
+    os.environ.pop(_GUEST_VARIABLE, None)
     if (member := _decode(_read(layout.root), layout.root)) is None:
         return {}
     os.environ.update(member_variables(member, os.environ))
+    if member.record.is_guest:
+        os.environ[_GUEST_VARIABLE] = member.record.cluster_id
     return seed_variables(member.record, os.environ)
+
+
+def guest_cluster() -> str:
+    """Return the ID of this node's cluster if it uses another one's global database. The databases must be open."""
+    return os.environ.get(_GUEST_VARIABLE, "")
 
 
 def find_member(survey: StorageSurvey) -> MemberConfiguration | None:
@@ -123,6 +132,16 @@ def layout_for_new_cluster(survey: StorageSurvey) -> StorageLayout:
     return StorageLayout(primary)
 
 
+def layout_for_new_region(survey: StorageSurvey) -> StorageLayout:
+    """Return the future primary store. Raises `ClusterError` unless all stores are usable and empty."""
+    if used := _used_paths(survey):
+        raise ClusterError(
+            f"The storage path {used[0]} already holds a node's data, and a new region begins with empty stores. "
+            "Nothing was changed. Pass other paths with --storage-path."
+        )
+    return layout_for_joining(survey)
+
+
 def layout_for_joining(survey: StorageSurvey) -> StorageLayout:
     """Return the future primary store. Raises `ClusterError` unless all stores are usable and empty."""
     if used := _used_paths(survey):
@@ -141,8 +160,8 @@ def _used_paths(survey: StorageSurvey) -> list[Path]:
     return [path for path, facts in survey.found.items() if facts.was_used or facts.has_database]
 
 
-def _is_joining(store: Path) -> bool:
-    return ClusterFiles(StorageLayout(store)).joining.exists()
+def _unfinished_command(store: Path) -> str:
+    return ClusterFiles(StorageLayout(store)).unfinished_command()
 
 
 def _read(store: Path) -> dict[str, bytes]:

@@ -1,4 +1,4 @@
-"""Exports when the other regions were last seen, and stops a node whose own region has been deleted or replaced."""
+"""Exports when the other regions were last seen, and signals the node if its own is deleted, replaced or renamed."""
 
 from __future__ import annotations
 
@@ -7,12 +7,13 @@ import os
 import signal
 from collections.abc import Mapping
 from datetime import datetime
+from functools import partial
 
 from anvil_durability.databases.in_thread import in_thread
 from anvil_site.node.processes.running_node import RunningNode
 from control.deployment import get_deployment
 from control.global_copy.link import LINK
-from control.services import region_status
+from control.services import region_renaming, region_status
 from dataplane.errors import Conflict
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
@@ -35,6 +36,8 @@ class RegionWatch:
         seen: dict[str, datetime] = {}
         try:
             await in_thread(get_deployment().regional.check_database)
+            if not LINK.is_cut_off and await in_thread(partial(region_renaming.is_requested, self._node.region)):
+                os.kill(self._node.pid, signal.SIGUSR1)
             found = await in_thread(region_status.last_seen)
             seen = {} if LINK.is_cut_off else found
         except Conflict as error:

@@ -27,14 +27,14 @@ logger = logging.getLogger("anvil_site.node.start.databases")
 def prepare_databases(options: Options, storage: NodeStorage, *, accept_loss: bool) -> None:
     """Connect Django to the databases, check them and the server keys, and apply migrations."""
     urls, node_id = urls_by_alias(options), storage.identity.node_id
+    open_link(options, is_embedded=storage.has_embedded_database)
+    accepts_loss = accept_loss or storage.has_accepted_loss
+    is_cut_off = not accepts_loss and LINK.examine()  # The copy in an older database would revive access.
     if not storage.has_embedded_database:
-        open_link(options)
-        is_alone = not accept_loss and LINK.examine()  # The copy in an older database would revive access.
-        check_external_databases({REGIONAL_ALIAS: urls[REGIONAL_ALIAS]} if is_alone else urls)
-    is_cut_off = LINK.is_cut_off
+        check_external_databases({REGIONAL_ALIAS: urls[REGIONAL_ALIAS]} if is_cut_off else urls)
     reachable = replace(options, global_database_url=options.regional_database_url) if is_cut_off else options
     paths = [store.path for store in storage.stores if not store.fault]
-    refuse_lost_databases(reachable, paths, accept_loss=accept_loss or storage.has_accepted_loss)
+    refuse_lost_databases(reachable, paths, accept_loss=accepts_loss)
     configure_django_databases(urls)
     with using(Source.ANY if is_cut_off else Source.ORIGINAL):
         if is_cut_off:

@@ -6,6 +6,7 @@ All other members are *replicated*. The node record holds the mode, so a change 
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import logging
 import os
@@ -17,18 +18,20 @@ from anvil_durability.child_process import unprivileged_account
 from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.database.agent_process import AgentProcess
 from anvil_durability.cluster.database.anchor import StoreAnchor
+from anvil_durability.cluster.database.configuration import PLANNED_NODES, planned_connections
 from anvil_durability.cluster.database.detach import detach_database
 from anvil_durability.cluster.database.etcd import prepare_first_member
 from anvil_durability.cluster.database.node_mirrors import NodeMirrors
 from anvil_durability.cluster.database.requirements import missing_programs
-from anvil_durability.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep, primary_url
+from anvil_durability.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep, home_url, primary_url
 from anvil_durability.cluster.database.status import read_cluster_database_status, status_path
+from anvil_durability.cluster.home import HomeRecord, refresh_home_before_start
 from anvil_durability.cluster.membership import ClusterError, MembershipRecord, Role, require_membership
 from anvil_durability.cluster.renewal import refresh_before_start
 from anvil_durability.databases.data_directory import prepare_files
 from anvil_durability.databases.inventory import PartialCopy, record_inventory
 from anvil_durability.databases.mirrors.directory import MirrorDirectory
-from anvil_durability.databases.postgres import EmbeddedPostgres
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, EmbeddedPostgres
 from anvil_durability.drive_calls import call_on_drives
 from anvil_durability.durable_files import make_private_directory
 from anvil_durability.node_state.node_files import set_aside
@@ -38,7 +41,7 @@ from anvil_durability.node_state.survey import StorageSurvey
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.resources import usable_resources
 from anvil_site.node.cluster.member_stores import is_replicated
-from anvil_site.node.drives.reserved_space import max_wal_size, reserved_bytes
+from anvil_site.node.drives.reserved_space import reserved_bytes
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
@@ -68,11 +71,14 @@ class MemberStorage(NodeStorage):
     """Whether another database node is waiting to replicate the standalone database."""
 
     def database_url(self, name: str) -> str:
-        return primary_url(DatabaseFiles(self.layout).sockets, name)
+        sockets = DatabaseFiles(self.layout).sockets
+        return home_url(sockets) if name == GLOBAL_DATABASE and self.membership.is_guest else primary_url(sockets, name)
 
     def start_agent(self) -> None:
         """Start the database agent. Raises `ClusterError`, `EmbeddedPostgresError` or OSError."""
         self.membership = refresh_before_start(self.layout)
+        if self.membership.is_guest:
+            refresh_home_before_start(self.layout)
         if self.membership.role == Role.DATABASE and (missing := missing_programs()):
             raise ClusterError(f"This node runs the cluster's database. {' '.join(missing)}")
         endpoint = self.membership.listen_host, self.membership.node.postgres_port
@@ -144,6 +150,12 @@ class MemberStorage(NodeStorage):
         self.is_first_start = True
         return self._start_database(layout, survey, record)
 
+    def _server_settings(self) -> dict[str, str]:
+        """Give a standalone server room for the nodes of other regions."""
+        settings = super()._server_settings()
+        limit = planned_connections(require_membership(self.layout), int(settings["max_connections"]), PLANNED_NODES)
+        return settings | {"max_connections": str(limit)}
+
     def _cluster_mode(self) -> str:
         return REPLICATED if self.database is None else STANDALONE
 
@@ -157,7 +169,7 @@ class MemberStorage(NodeStorage):
             self.layout.database_status.unlink(missing_ok=True)
         arguments = {
             "store": str(self.layout.root),
-            "settings": {"max_wal_size": max_wal_size(self.layout.root), **self._settings},
+            "settings": super()._server_settings(),
             "stores": [str(store.path) for store in self.stores],
             "min_free_bytes": reserved_bytes(self.layout.root) // 2,
             "workers": self._options.workers,
@@ -206,6 +218,8 @@ class MemberStorage(NodeStorage):
         """Look for a second database node, and keep a replicated database mirrored."""
         if self._anchor is not None and self._anchor.has_exited:
             self._on_failure(StorageFailure("The process through which the database reaches its files was killed."))
+        if self.membership.is_guest:
+            self._stop_if_shut_out()
         status = read_cluster_database_status(self.layout)
         roles = {each.name: each.role for each in status.members} if status is not None and status.primary else {}
         self._has_partner = "starting" in roles.values()
@@ -219,6 +233,11 @@ class MemberStorage(NodeStorage):
         except (OSError, StorageError, ClusterError):  # They come from the primary store, whose monitor reports them.
             return RunOutcome.FAILED
         return RunOutcome.DONE
+
+    def _stop_if_shut_out(self) -> None:
+        with contextlib.suppress(OSError, StorageError):  # The monitor of the primary store reports these.
+            if refusal := HomeRecord.load(self.layout).refusal:
+                self._on_failure(StorageFailure(refusal, is_fatal=True))
 
 
 def _step(layout: StorageLayout) -> PendingStep:

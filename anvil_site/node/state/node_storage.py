@@ -148,6 +148,10 @@ class NodeStorage:
         assert self.database is not None
         return self.database.server.url(name)
 
+    def url_for_others(self, local_url: str, listen_host: str) -> str:
+        """Return the URL at which other machines reach a port, as far as the node knows its address."""
+        return local_url
+
     def when_available(self, register: Callable[[], RunningNode], wait: Callable[[float], bool]) -> RunningNode | None:
         """Call `register` once the databases can be used. Return None if `wait` returns False first."""
         return register()
@@ -238,7 +242,7 @@ class NodeStorage:
         layout = self._claim(layout.root, survey, restores_files=True)
         if record is not None and self._options.secret_encryption_key is None:
             refuse_missing_key(layout)
-        settings = {"max_wal_size": max_wal_size(layout.root), **self._settings}
+        settings = self._server_settings()
         wants_mirrors = self._placement.wanted_mirrors(layout.root) > 0
         database = MirroredServer(layout, settings, survey, record, wants_mirrors=wants_mirrors)
         if not is_initialized(layout.postgres):
@@ -250,6 +254,9 @@ class NodeStorage:
         if record is None:
             return None
         return record.changed(mirrors={mirror.id: record.mirrors[mirror.id] for mirror in database.continuing})
+
+    def _server_settings(self) -> dict[str, str]:
+        return {"max_wal_size": max_wal_size(self.layout.root), **self._settings}
 
     def _open_without_database(self, survey: StorageSurvey, *, accept_loss: bool) -> NodeRecord | None:
         primary = survey.primary

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from anvil_durability.durable_files import write_private
@@ -41,6 +41,8 @@ class RecordedOptions:
     """The databases by alias."""
     retained_names: list[str] | None = None
     """The plain variables that `anvil server` still reads, or None if the node has read all of them."""
+    former_regions: Sequence[str] = ()
+    """The former names of the node's region, which its options may still have."""
 
     def write(self, layout: StorageLayout) -> None:
         write_private(layout.recorded_options, json.dumps(dataclasses.asdict(self), indent=1).encode() + b"\n")
@@ -69,6 +71,7 @@ def read_recorded_options(layout: StorageLayout) -> RecordedOptions | None:
             alias: RecordedDatabase(each["address"], each["created"]) for alias, each in document["databases"].items()
         }
         document.setdefault("retained_names", None)
+        document.setdefault("former_regions", ())
         return RecordedOptions(**{field.name: document[field.name] for field in dataclasses.fields(RecordedOptions)})
     except (OSError, ValueError, KeyError, TypeError):
         return None

@@ -11,7 +11,7 @@ class Command(ControlCommand):
     help = "List the join tokens with their ID and state: valid, used or expired. The secrets are not stored."
 
     def run(self, **options: Any) -> None:
-        from control.models import ClusterToken
+        from control.services.topology.cluster_members import own_tokens
 
         rows = [
             {
@@ -19,7 +19,8 @@ class Command(ControlCommand):
                 "state": token.state,
                 "expires_at": token.expires_at,
                 "used_by": token.used_by.name if token.used_by else None,
+                "region": token.region or None,
             }
-            for token in ClusterToken.objects.select_related("used_by").order_by("expires_at", "digest")
+            for token in own_tokens().select_related("used_by").order_by("expires_at", "digest")
         ]
-        self.list(rows, columns=("id", "state", "expires_at", "used_by"))
+        self.list(rows, columns=("id", "state", "expires_at", "used_by", "region"))

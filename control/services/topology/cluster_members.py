@@ -1,4 +1,7 @@
-"""Admits and removes the members of a cluster that manages its own database, and redeems their join tokens."""
+"""Admits and removes the members of this node's self-managed cluster, and redeems their join tokens.
+
+The clusters of all regions share the tables. `guest_clusters` deals with the members of the others.
+"""
 
 from __future__ import annotations
 
@@ -9,10 +12,11 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 
 from django.db import connection, transaction
-from django.db.models import BooleanField, ExpressionWrapper, Q
+from django.db.models import BooleanField, ExpressionWrapper, Q, QuerySet
 from django.utils import timezone
 
-from control.models import ClusterMember, ClusterToken, MemberRole, Node, NodeState
+from control.deployment import get_deployment
+from control.models import ClusterMember, ClusterToken, MemberRole, Node, NodeState, Region
 from control.services import audit
 from control.services.origin import AuditOrigin
 from dataplane.errors import AccessDenied, InvalidArgument, NoSuchResource
@@ -31,36 +35,51 @@ class MemberDetails:
     public_key: str = ""
 
 
+def own_members() -> QuerySet[ClusterMember]:
+    """Return the members of this node's cluster, including the removed ones."""
+    return ClusterMember.objects.filter(cluster=get_deployment().cluster)
+
+
+def own_tokens() -> QuerySet[ClusterToken]:
+    return ClusterToken.objects.filter(cluster=get_deployment().cluster)
+
+
 def active_members() -> list[ClusterMember]:
     """Return the members that have not been removed, oldest first.
 
     A database member stays listed until `remove_member` is called, because it is still a member of etcd.
     """
-    return list(ClusterMember.objects.exclude(_has_left()))
+    return list(own_members().exclude(_has_left()))
 
 
 def removed_members() -> list[ClusterMember]:
     """Return the members that `active_members` omits."""
-    return list(ClusterMember.objects.filter(_has_left()))
+    return list(own_members().filter(_has_left()))
 
 
 def active_and_removed_members() -> tuple[list[ClusterMember], list[ClusterMember]]:
     """Return both lists from one query, so that a member is in exactly one of them even while it is being removed."""
-    rows = list(ClusterMember.objects.annotate(has_left=ExpressionWrapper(_has_left(), BooleanField())))
+    rows = list(own_members().annotate(has_left=ExpressionWrapper(_has_left(), BooleanField())))
     return [row for row in rows if not row.has_left], [row for row in rows if row.has_left]
 
 
 def record_certificate(name: str, serial: int, expires_at: datetime, authority_revision: int) -> None:
     """Record the certificate that a member uses, so that its removal can revoke it."""
-    rows, key = ClusterMember.objects.filter(name=name), f"{serial:x}"
-    outdated = rows.exclude(certificates__has_key=key, authority_revision=authority_revision)
-    if (known := outdated.values_list("certificates", flat=True).first()) is not None:
-        valid = {each: expiry for each, expiry in known.items() if expiry > timezone.now().timestamp()}
-        rows.update(certificates={**valid, key: expires_at.timestamp()}, authority_revision=authority_revision)
+    rows = own_members().filter(name=name)
+    if rows.exclude(certificates__has_key=f"{serial:x}", authority_revision=authority_revision).exists():
+        add_certificate(rows, serial, expires_at, authority_revision=authority_revision)
+
+
+def add_certificate(rows: QuerySet[ClusterMember], serial: int, expires_at: datetime, **changes: int) -> None:
+    """Add a certificate to a member's row, in which two clusters may record theirs."""
+    with transaction.atomic():
+        for known in rows.select_for_update().values_list("certificates", flat=True):
+            valid = {each: expiry for each, expiry in known.items() if expiry > timezone.now().timestamp()}
+            rows.update(certificates={**valid, f"{serial:x}": expires_at.timestamp()}, **changes)
 
 
 def member_with_key(public_key: str) -> ClusterMember | None:
-    return ClusterMember.objects.filter(public_key=public_key).first()
+    return own_members().filter(public_key=public_key).first()
 
 
 def is_removed(member: ClusterMember) -> bool:
@@ -76,23 +95,30 @@ def removal_message(name: str) -> str:
     )
 
 
-def add_token(digest: str, expires_at: datetime, *, origin: AuditOrigin) -> None:
+def add_token(
+    digest: str, expires_at: datetime, *, origin: AuditOrigin, region: str = "", replaces_site: bool = False
+) -> None:
     """Store the hash of a join token. A token that is already stored remains unchanged."""
+    purpose = {"region": region, "replaces_site": replaces_site} if region else {}
+    defaults = {"expires_at": expires_at, "cluster": get_deployment().cluster, **purpose}
     with transaction.atomic():
         ClusterToken.objects.filter(expires_at__lt=timezone.now() - _TOKEN_RETENTION).delete()
-        token, created = ClusterToken.objects.get_or_create(digest=digest, defaults={"expires_at": expires_at})
+        token, created = ClusterToken.objects.get_or_create(digest=digest, defaults=defaults)
         if created:
-            audit.record(origin, "cluster_token.create", str(token), after={"expires_at": _format_time(expires_at)})
+            after = {"expires_at": _format_time(expires_at), **purpose}
+            audit.record(origin, "cluster_token.create", str(token), after=after)
 
 
 def revoke_token(token_id: str, *, origin: AuditOrigin) -> None:
     """Revoke a join token. Raises `NoSuchResource`, or `InvalidArgument` if a machine has already used it."""
     with membership_lock():
-        token = ClusterToken.objects.filter(digest__startswith=token_id).first()
+        token = own_tokens().filter(digest__startswith=token_id).first()
         if token is None or str(token) != token_id:
             raise NoSuchResource("join token", token_id)
         if (member := token.used_by) is not None:
             advice = f"To remove that node, run `anvil cluster remove {member.name}`."
+            if token.region:
+                advice = f"To remove its region, run `anvil admin regions delete --name {token.region}`."
             raise InvalidArgument("join token", token_id, f"the node {member.name} has already used it. {advice}")
         _revoke(token, origin)
 
@@ -100,7 +126,7 @@ def revoke_token(token_id: str, *, origin: AuditOrigin) -> None:
 def revoke_unused_tokens(*, origin: AuditOrigin) -> list[str]:
     """Revoke all unused join tokens and return their IDs. This includes expired ones, because clocks can differ."""
     with membership_lock():
-        tokens = list(ClusterToken.objects.filter(used_by=None).order_by("digest"))
+        tokens = list(own_tokens().filter(used_by=None).order_by("digest"))
         for token in tokens:
             _revoke(token, origin)
     return [str(token) for token in tokens]
@@ -115,7 +141,12 @@ def admit(
     """
     with membership_lock():
         member = member_with_key(details.public_key)
-        token = _usable_token(digest, member)
+        token = usable_token(digest, member)
+        if token.region:
+            raise AccessDenied(
+                f"This token adds the region {token.region!r}. Run `anvil cluster init TOKEN` with it, on the first "
+                "machine of that region."
+            )
         if member is None:
             member = _create_member(details, database_nodes, port_count)
             after = {**audit.snapshot(member, *_AUDITED), "join_token": str(token)}
@@ -135,18 +166,12 @@ def admit(
 def register_member(
     details: MemberDetails, node_id: str, database_members: Sequence[MemberDetails], *, origin: AuditOrigin
 ) -> None:
-    """Record that a member's node has started. Raises `AccessDenied` if it was removed.
-
-    An empty table belongs to a new or recovered database, and is first filled with `database_members`.
-    """
+    """Record that a member's node has started. Raises `AccessDenied` if it was removed."""
+    cluster, region = get_deployment().cluster, get_deployment().regional.region
     with membership_lock():
-        if not ClusterMember.objects.exists():
-            for each in database_members:
-                ClusterMember.objects.create(role=MemberRole.DATABASE, **dataclasses.asdict(each))
-        defaults = {**dataclasses.asdict(details), "role": MemberRole.STORAGE}
-        member, _ = ClusterMember.objects.get_or_create(name=details.name, defaults=defaults)
-        if member.removed_at is not None or member.public_key not in ("", details.public_key):
-            raise AccessDenied(removal_message(member.name))
+        member = ensure_member(cluster, details, database_members)
+        if cluster:  # The global database may have been recovered to a time before the region was added.
+            Region.objects.filter(name=region, cluster="").update(cluster=cluster)
         if (member.node_id, member.public_key) != (node_id, details.public_key):
             member.node_id, member.public_key = node_id, details.public_key
             member.save(update_fields=["node_id", "public_key"])
@@ -154,10 +179,25 @@ def register_member(
             audit.record(origin, "cluster_member.register", member.name, after=after)
 
 
+def ensure_member(cluster: str, details: MemberDetails, database_members: Sequence[MemberDetails]) -> ClusterMember:
+    """Return a member's row, or create it. Raises `AccessDenied` if it was removed. Hold `membership_lock`.
+
+    A cluster without rows is new, or its global database is a recovered one. It first gets its `database_members`.
+    """
+    if not ClusterMember.objects.filter(cluster=cluster).exists():
+        for each in database_members:
+            ClusterMember.objects.create(cluster=cluster, role=MemberRole.DATABASE, **dataclasses.asdict(each))
+    defaults = {**dataclasses.asdict(details), "role": MemberRole.STORAGE}
+    member, _ = ClusterMember.objects.get_or_create(cluster=cluster, name=details.name, defaults=defaults)
+    if member.removed_at is not None or member.public_key not in ("", details.public_key):
+        raise AccessDenied(removal_message(member.name))
+    return member
+
+
 def set_role(name: str, role: str, *, origin: AuditOrigin) -> ClusterMember:
     """Change the role of a member. Raises `NoSuchResource` if there is no such member or it was removed."""
     with membership_lock():
-        member = ClusterMember.objects.filter(name=name, removed_at=None).first()
+        member = own_members().filter(name=name, removed_at=None).first()
         if member is None:
             raise NoSuchResource("cluster member", name)
         if member.role != role:
@@ -170,7 +210,7 @@ def set_role(name: str, role: str, *, origin: AuditOrigin) -> ClusterMember:
 def remove_member(name: str, *, origin: AuditOrigin) -> ClusterMember:
     """Mark a member as removed, so that the other members refuse it. The call is idempotent."""
     with membership_lock():
-        member = ClusterMember.objects.filter(name=name).first()
+        member = own_members().filter(name=name).first()
         if member is None:
             raise NoSuchResource("cluster member", name)
         if member.removed_at is None:
@@ -185,10 +225,8 @@ def restore_removed_member(
 ) -> None:
     """Add a removed member that the database has lost in a recovery. A member that it knows remains unchanged."""
     with membership_lock():
-        if not ClusterMember.objects.filter(name=details.name).exists():
-            ClusterMember.objects.create(
-                role=MemberRole.STORAGE, node_id=node_id, certificates=certificates, **dataclasses.asdict(details)
-            )
+        if not own_members().filter(name=details.name).exists():
+            _create_row(details, MemberRole.STORAGE, node_id=node_id, certificates=certificates)
             remove_member(details.name, origin=origin)
 
 
@@ -211,8 +249,9 @@ def _revoke(token: ClusterToken, origin: AuditOrigin) -> None:
     audit.record(origin, "cluster_token.revoke", str(token), before={"expires_at": _format_time(token.expires_at)})
 
 
-def _usable_token(digest: str, member: ClusterMember | None) -> ClusterToken:
-    token = ClusterToken.objects.filter(digest=digest).first()
+def usable_token(digest: str, member: ClusterMember | None) -> ClusterToken:
+    """Return a token that is unused, or was used by `member`. Raises `AccessDenied`."""
+    token = own_tokens().filter(digest=digest).first()
     if token is None:
         raise AccessDenied(f"The join token is not known to the cluster, or has been revoked. {_ADVICE}")
     if token.used_by is not None and token.used_by != member:
@@ -232,12 +271,16 @@ def _create_member(details: MemberDetails, database_nodes: int, port_count: int)
                 f"{other.port + port_count - 1}. If this machine replaces it, first run `anvil cluster remove "
                 f"{other.name}` on another node. Otherwise set another port in CLUSTER_LISTEN_ADDR."
             )
-    taken = set(ClusterMember.objects.values_list("name", flat=True))
+    taken = set(own_members().values_list("name", flat=True))
     names = itertools.chain([details.name], (f"{details.name}-{number}" for number in itertools.count(2)))
     details = dataclasses.replace(details, name=next(name for name in names if name not in taken))
     has_vacancy = sum(other.role == MemberRole.DATABASE for other in members) < database_nodes
-    role = MemberRole.DATABASE if has_vacancy else MemberRole.STORAGE
-    return ClusterMember.objects.create(role=role.value, **dataclasses.asdict(details))
+    return _create_row(details, MemberRole.DATABASE if has_vacancy else MemberRole.STORAGE)
+
+
+def _create_row(details: MemberDetails, role: MemberRole, **fields: object) -> ClusterMember:
+    cluster = get_deployment().cluster
+    return ClusterMember.objects.create(cluster=cluster, role=role.value, **dataclasses.asdict(details), **fields)
 
 
 def _format_time(moment: datetime) -> str:

@@ -4,16 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from django.db.models import QuerySet
+
 from control.models import ClusterMember, MemberRole, Node, NodeState
 from control.services import audit
 from control.services.origin import AuditOrigin
-from control.services.topology.cluster_members import active_members, membership_lock, remove_member, set_role
+from control.services.topology.cluster_members import (
+    active_members,
+    membership_lock,
+    own_members,
+    remove_member,
+    set_role,
+)
 from dataplane.errors import InvalidArgument
 
 
 def get_member(name: str) -> ClusterMember:
     """Return a member, even if it was removed. Raises `InvalidArgument`."""
-    if (member := ClusterMember.objects.filter(name=name).first()) is None:
+    if (member := own_members().filter(name=name).first()) is None:
         names = ", ".join(each.name for each in active_members())
         raise InvalidArgument("name", name, f"the cluster has no such member. Its members are: {names}.")
     return member
@@ -71,7 +79,7 @@ def release_role(
 def remove_with_node(node: Node, *, origin: AuditOrigin) -> None:
     """Remove the node's member, if it has one. Raises `InvalidArgument` if it still has the database role."""
     with membership_lock():
-        for member in ClusterMember.objects.filter(node_id=node.node_id, removed_at=None):
+        for member in _members_of(node).filter(removed_at=None):
             if member.role == MemberRole.DATABASE:
                 advice = f"it runs the cluster's database. Use `anvil cluster remove {member.name}`."
                 raise InvalidArgument("node", node.node_id, advice)
@@ -80,7 +88,7 @@ def remove_with_node(node: Node, *, origin: AuditOrigin) -> None:
 
 def readmit_with_node(node: Node, *, origin: AuditOrigin) -> None:
     """Undo the removal of the node's member. Raises `InvalidArgument` if another member has taken its address."""
-    for member in ClusterMember.objects.filter(node_id=node.node_id).exclude(removed_at=None):
+    for member in _members_of(node).exclude(removed_at=None):
         with membership_lock():
             for other in active_members():
                 if (other.address, other.port) == (member.address, member.port):
@@ -89,6 +97,14 @@ def readmit_with_node(node: Node, *, origin: AuditOrigin) -> None:
             member.removed_at, member.role = None, MemberRole.STORAGE.value
             member.save(update_fields=["removed_at", "role"])
             audit.record(origin, "cluster_member.readmit", member.name)
+
+
+def _members_of(node: Node) -> QuerySet[ClusterMember]:
+    """Return the node's member, if any. Raises `InvalidArgument` if it is in the cluster of another region."""
+    rows = ClusterMember.objects.filter(node_id=node.node_id)
+    if rows.exclude(pk__in=own_members()).exists():
+        raise InvalidArgument("node", node.node_id, f"it belongs to {node.region.name!r}. Ask a node of that region.")
+    return rows
 
 
 def _database_members() -> list[str]:

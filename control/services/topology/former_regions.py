@@ -50,7 +50,8 @@ def reinstate(name: str, *, origin: AuditOrigin) -> Region:
         if former is None:
             raise NoSuchResource("deleted region", name)
         namesakes = list(Region.objects.select_for_update().filter(name=name))
-        if former.rows is None or any(was_used(each) or each.buckets.exists() for each in namesakes):
+        is_renamed = Region.objects.filter(former_names__contains=[name]).exclude(name=name).exists()
+        if former.rows is None or is_renamed or any(was_used(each) or each.buckets.exists() for each in namesakes):
             raise Conflict(f"Another site has taken the name {name!r}, so the deleted region cannot come back.")
         Region.objects.filter(name=name).delete()
         former.delete()

@@ -34,6 +34,11 @@ def require_region(region: str) -> None:
         raise Conflict(f"The regional database belongs to the region {owner!r}, but REGION is {region!r}. {_ADVICE}")
 
 
+def follow_renaming(region: Region) -> None:
+    """Give the regional database the region's present name, if it has a former one."""
+    RegionLabelRow.objects.filter(name__in=region.former_names).exclude(name=region.name).update(name=region.name)
+
+
 def require_current(region: str, database_id: UUID) -> None:
     """Raise `Conflict` if the region has been deleted or has moved to another database since this one was its own.
 

@@ -3,24 +3,32 @@
 from __future__ import annotations
 
 from django.db import transaction
-from django.db.models import F, Max
+from django.db.models import F, Max, Q
 
 from control.models import Node, NodeState, Region
 from control.naming import validate_region_name
 from control.services import audit
 from control.services.origin import AuditOrigin
-from dataplane.errors import AlreadyExists
+from dataplane.errors import AlreadyExists, Conflict
 
 _AUDITED = ("name",)
+_DEFAULT_NAME = "us-east-1"
 _MAX_NODES = 1024
 _MAX_URLS_PER_REGION = 4
 """The maximum number of endpoints per region. They are tried in turn while a client waits."""
+
+
+def find(name: str) -> Region | None:
+    """Return the region that has this name, or had it."""
+    return Region.objects.filter(Q(name=name) | Q(former_names__contains=[name])).first()
 
 
 def ensure(name: str, *, origin: AuditOrigin) -> tuple[Region, bool]:
     """Get or create a region, and return it and whether it was created."""
     validate_region_name(name)
     with transaction.atomic():
+        if (renamed := find(name)) is not None and renamed.name != name:
+            raise Conflict(f"The name {name!r} stays with the region that had it, which is now {renamed.name!r}.")
         region, created = Region.objects.get_or_create(name=name)
         if created:
             audit.record(origin, "region.create", name, after=audit.snapshot(region, *_AUDITED))
@@ -43,18 +51,22 @@ def missing_node_advice(name: str) -> str:
 
 
 def endpoints(*, exclude: str) -> dict[str, list[str]]:
-    """Return the advertised API URLs of every region except `exclude`, with the most recently seen nodes first."""
+    """Return the advertised API URLs of every region except `exclude`, with the most recently seen nodes first.
+
+    A former name stands for its region too, except for the one that clients send by default.
+    """
     rows = (
         Node.objects.exclude(region__name=exclude)
         .exclude(state=NodeState.REMOVED)
         .exclude(api_address="")
         .annotate(seen_at=Max("stores__last_seen_at"))
         .order_by(F("seen_at").desc(nulls_last=True), "-started_at")
-        .values_list("region__name", "api_address")
+        .values_list("region__name", "region__former_names", "api_address")
     )
     found: dict[str, list[str]] = {}
-    for region, url in rows[:_MAX_NODES]:
+    for region, former_names, url in rows[:_MAX_NODES]:
         urls = found.setdefault(region, [])
+        found |= {name: urls for name in former_names if name != _DEFAULT_NAME}
         if url not in urls and len(urls) < _MAX_URLS_PER_REGION:
             urls.append(url)
     return found

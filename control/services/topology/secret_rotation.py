@@ -1,4 +1,4 @@
-"""Coordinates the rotation of a self-managed cluster's secret.
+"""Coordinates the rotation of the cluster secret, which the self-managed clusters of all regions share.
 
 Each phase has its own version number, and the next phase begins when all members have confirmed that version. The
 members generate and distribute the secrets themselves, in `anvil_durability.cluster.secret_sync`.
@@ -11,10 +11,12 @@ import enum
 import time
 from collections.abc import Collection
 
-from control.models import ClusterMember, SecretRotation
+from control.deployment import get_deployment
+from control.models import ClusterMember, Node, SecretRotation
 from control.services import audit
 from control.services.origin import AuditOrigin
 from control.services.topology.cluster_members import is_removed, membership_lock
+from control.services.topology.guest_clusters import has_region
 from dataplane.errors import Unavailable
 
 
@@ -41,9 +43,18 @@ class RotationProgress:
     is_finished: bool
 
 
-def participants() -> list[ClusterMember]:
-    """Return the members that must confirm each phase. One that has never started gets the secret when it does."""
-    return [member for member in ClusterMember.objects.exclude(node_id="").order_by("name") if not is_removed(member)]
+def participants() -> dict[str, ClusterMember]:
+    """Return the members that must confirm each phase, by name, or by REGION/NAME if they are in another region.
+
+    One that has never started gets the secret when it does.
+    """
+    regions = dict(Node.objects.values_list("node_id", "region__name"))
+    found = {}
+    for member in ClusterMember.objects.exclude(node_id="").order_by("cluster", "name"):
+        if not _has_left(member):
+            is_local = member.cluster == get_deployment().cluster
+            found[member.name if is_local else f"{regions.get(member.node_id, member.cluster)}/{member.name}"] = member
+    return found
 
 
 def is_unfinished() -> bool:
@@ -102,8 +113,13 @@ def _start(row: SecretRotation, origin: AuditOrigin) -> None:
 
 
 def _pending(row: SecretRotation) -> tuple[str, ...]:
-    return tuple(member.name for member in participants() if member.secret_version != row.version)
+    return tuple(name for name, member in participants().items() if member.secret_version != row.version)
 
 
 def _removed_names() -> list[str]:
-    return [member.name for member in ClusterMember.objects.all() if is_removed(member)]
+    rows = ClusterMember.objects.all()
+    return [f"{row.cluster}/{row.name}" if row.cluster else row.name for row in rows if _has_left(row)]
+
+
+def _has_left(member: ClusterMember) -> bool:
+    return is_removed(member) or not has_region(member)

@@ -47,9 +47,12 @@ from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.member_stores import member_environment
 from anvil_site.node.state.secret_files import ensure_secrets, secret_file_variables
+from control import deployment
 from control.models import AuditEntry, ClusterMember, Node, NodeState
 from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members, regions
+from dataplane.crypto.keys import KeyRing
+from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
 from tests.support.cluster.enrollment import EXPIRED, reissue
 from tests.support.postgres import Databases, django_connected_to
 from tests.support.programs.local_cluster import free_port_block
@@ -135,12 +138,19 @@ def stored_bytes(files: ClusterFiles) -> bytes:
     return b"".join(path.read_bytes() for path in files.layout.root.rglob("*") if path.is_file())
 
 
+def install_new_server_key() -> None:
+    regional = deployment.RegionalServices("us-east-1", RegionalBucketStates("regional"))
+    deployment.install(deployment.Deployment(KeyRing("primary", {"primary": secrets.token_bytes(32)}), regional))
+
+
 @pytest.fixture
 def machines(tmp_path: Path, databases: Databases, django_db_blocker: DjangoDbBlocker) -> Iterator[Machines]:
     with django_db_blocker.unblock(), django_connected_to(databases):
+        install_new_server_key()
         machines = Machines(tmp_path)
         yield machines
         machines.stop_all()
+        deployment.install(None)
 
 
 def test_simultaneous_joins_get_the_secrets_unique_names_and_three_database_roles(machines: Machines) -> None:

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import secrets
 import socket
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -15,39 +13,28 @@ from anvil_durability.cluster import agent
 from anvil_durability.cluster.membership import ClusterError
 from anvil_durability.cluster.secret_locks import lock_version
 from anvil_site.management.commands import cluster_rotate_secret
-from control import deployment
 from control.models import AuditEntry, ClusterMember, SecretRotation
 from control.services.topology import cluster_members, secret_rotation
-from dataplane.crypto.keys import KeyRing
-from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
-from tests.integration.enrollment.test_exchange import HOST, ORIGIN, Machines, run, stored_bytes
+from tests.integration.enrollment.test_exchange import HOST, ORIGIN, Machines, install_new_server_key, run, stored_bytes
 from tests.integration.enrollment.test_exchange import machines as machines  # noqa: PLC0414
 from tests.support.waiting import wait_until
 
 OLD = secrets.token_hex()
 
 
-def install_new_server_key() -> None:
-    regional = deployment.RegionalServices("us-east-1", RegionalBucketStates("regional"))
-    deployment.install(deployment.Deployment(KeyRing("primary", {"primary": os.urandom(32)}), regional))
-
-
 @pytest.fixture
-def cluster(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Iterator[Machines]:
+def cluster(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Machines:
     """The running members `node` and `node-2`, and the stopped member `node-3`."""
     monkeypatch.setattr(agent, "_ROUND_SECONDS", 0.1)
     monkeypatch.setattr(cluster_rotate_secret, "POLL_SECONDS", 0.05)
     monkeypatch.setenv("STORAGE_PATH", str(machines.files(0).layout.root))
-    install_new_server_key()
     machines.init(CLUSTER_SECRET=OLD)
     machines.join(1)
     machines.start(1)
     machines.join(2)
     machines.start(2)
     machines.stop(2)
-    yield machines
-    machines.stop_all()
-    deployment.install(None)
+    return machines
 
 
 def rotate(*flags: str) -> Any:

@@ -103,6 +103,7 @@ EXEMPT_COMMANDS: Final = {
     ),
     "It needs a restored global database, and compares all buckets of the region by design.": "buckets_reclaim",
     "It needs a deleted region, and writes only that region's nodes and stores.": "regions_reinstate",
+    "It pauses a running region, and reads every stored policy by design.": "regions_rename",
     "It creates a temporary tenant and sends S3 requests, which are both measured.": "smoke speedtest",
 }
 """Commands that open no database need no entry, and neither do those of Django."""
@@ -125,7 +126,7 @@ JOBS: Final = (
 EXEMPT_JOBS: Final = {
     _CLUSTER: (
         "count-gossip database-peers find-members measure-clock member-agent pod-succession refuse-removed "
-        "remember-members tell-members handover name-members"
+        "remember-members tell-members handover home-route name-members"
     ),
     "It runs only with several regions, and reads the rows that have changed.": "global-copy",
     "It measures the machine, and reads no rows.": "measure-flush measure-scheduling",

@@ -30,6 +30,7 @@ from anvil_durability.cluster.database.routing.tunnel import (
 )
 from anvil_durability.cluster.database.state import (
     AGENT_PORT,
+    HOME_PORT,
     PRIMARY_PORT,
     STANDBY_PORT,
     socket_path,
@@ -41,6 +42,7 @@ _T = TypeVar("_T")
 
 _POLL_SECONDS = 1.0
 _SEARCH_SECONDS = 0.1
+_DISTANT_SEARCH_SECONDS = 0.5
 _BACKLOG = 1024
 
 
@@ -54,8 +56,14 @@ class Router:
         generation: int,
         local: TunnelServer | None = None,
         forwarders: Forwarders | None = None,
+        *,
+        is_distant: bool = False,
     ) -> None:
-        """Listen in `directory`. The router itself serves connections while none of the `forwarders` runs."""
+        """Listen in `directory`. The router itself serves connections while none of the `forwarders` runs.
+
+        A router that `is_distant` leads from a guest to the primary of its home.
+        """
+        self._is_distant = is_distant
         self.reports: Mapping[Member, AgentReport] = {}
         """The last reports of the members that respond."""
         self.primary: Member | None = None
@@ -71,7 +79,7 @@ class Router:
         self._pollers: dict[Member, asyncio.Task[None]] = {}
         self._listeners: dict[Entrance, asyncio.Task[None]] = {}
         self._forwarders = forwarders
-        self._sessions = Sessions(tls, local, self._wake_pollers)
+        self._sessions = Sessions(tls, local, self._wake_pollers, is_distant=is_distant)
         self._sessions.reroute(Routes(generation))
         self._poll_early = asyncio.Event()
         self._loop = uvloop.new_event_loop()
@@ -127,11 +135,8 @@ class Router:
     async def _configure(self, watched: set[Member], peers: Mapping[Member, int]) -> None:
         self._watched = watched
         self._start_pollers()
-        wanted = {
-            Entrance(PRIMARY_PORT),
-            Entrance(STANDBY_PORT),
-            *(Entrance(port, peer) for peer, port in peers.items()),
-        }
+        ports = (HOME_PORT,) if self._is_distant else (PRIMARY_PORT, STANDBY_PORT)
+        wanted = {*map(Entrance, ports), *(Entrance(port, peer) for peer, port in peers.items())}
         for entrance in self._listeners.keys() - wanted:
             if entrance.peer is not None:
                 self._listeners.pop(entrance).cancel()
@@ -199,9 +204,10 @@ class Router:
 
     async def _pause(self) -> None:
         is_settled = self.primary and not self._sessions.routes.readers
+        search_seconds = _DISTANT_SEARCH_SECONDS if self._is_distant else _SEARCH_SECONDS
         with contextlib.suppress(TimeoutError):
             # The pollers wake up together, which costs less than one after the other.
-            async with asyncio.timeout(seconds_to_next_multiple(_POLL_SECONDS) if is_settled else _SEARCH_SECONDS):
+            async with asyncio.timeout(seconds_to_next_multiple(_POLL_SECONDS) if is_settled else search_seconds):
                 await self._poll_early.wait()
 
     def _record(self, member: Member, report: AgentReport | None) -> None:
@@ -209,6 +215,8 @@ class Router:
         self.reports = others if report is None else {**others, member: report}
         self._polled.add(member)
         primary, local = find_primary(self.reports, self._generation), self._local and self._local.node
+        if self._is_distant and primary is not None and self.reports[primary].is_recovering:
+            primary = None  # Its database may still be empty.
         readers = [
             host for host, found in self.reports.items() if found.offers_reads and found.generation == self._generation
         ]

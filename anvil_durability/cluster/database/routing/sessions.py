@@ -32,6 +32,10 @@ NO_PRIMARY = (
     "This node reaches no primary of the cluster's database. Check its network, start a majority of the database "
     f"nodes, or see {MANUAL}."
 )
+NO_HOME = (
+    "This node does not reach the region that has the global database. Check that its nodes run, and that their ports "
+    "are open to this machine, or see docs/deploy/regions.md."
+)
 _SEARCH_SECONDS = 0.1
 _CANCEL_REQUEST = struct.pack("!I", 80877102)
 _MAX_STARTUP_BYTES = 10000
@@ -39,6 +43,8 @@ _HEAD_START_SECONDS = 1.5
 """The time for which a new primary is reserved for waiting requests. Background work reconnects afterwards."""
 _MAX_HANDSHAKES = 2
 """After a failover all pools reconnect at once. A busy primary would finish no handshake before its timeout."""
+_MAX_DISTANT_HANDSHAKES = 32
+"""A handshake with another region mostly waits for the network, and a queue would look like a cut."""
 
 
 class Routes(NamedTuple):
@@ -63,7 +69,9 @@ NETWORK = Entrance(0)
 class Sessions:
     """The connections of one process. Only the thread of the event loop may use an instance."""
 
-    def __init__(self, tls: TlsContexts, local: TunnelServer | None, on_failure: Callable[[], None]) -> None:
+    def __init__(
+        self, tls: TlsContexts, local: TunnelServer | None, on_failure: Callable[[], None], *, is_distant: bool = False
+    ) -> None:
         """Connections to the node of `local` bypass the network. `on_failure` reports an unreachable primary."""
         self.routes = Routes()
         self._reserved_until = 0.0
@@ -74,12 +82,13 @@ class Sessions:
         """The node and the service that each client uses."""
         self._connecting: set[asyncio.Timeout] = set()
         self._tasks: set[object] = set()
-        self._handshakes = asyncio.Semaphore(_MAX_HANDSHAKES)
+        self._handshakes = asyncio.Semaphore(_MAX_DISTANT_HANDSHAKES if is_distant else _MAX_HANDSHAKES)
+        self._is_distant = is_distant
 
     def reroute(self, routes: Routes) -> None:
         """Follow new routes, and end the sessions on all others."""
         if routes.primary != self.routes.primary:
-            self._reserved_until = time.monotonic() + _HEAD_START_SECONDS
+            self._reserved_until = 0.0 if self._is_distant else time.monotonic() + _HEAD_START_SECONDS
             while self._connecting:
                 self._connecting.pop().reschedule(0)
         self.routes = routes
@@ -140,7 +149,7 @@ class Sessions:
                 break
             await asyncio.sleep(_SEARCH_SECONDS)
         if not client[1].is_closing():
-            fields = f"SFATAL\0VFATAL\0C57P03\0M{NO_PRIMARY}\0\0".encode()
+            fields = f"SFATAL\0VFATAL\0C57P03\0M{NO_HOME if self._is_distant else NO_PRIMARY}\0\0".encode()
             client[1].write(b"E" + struct.pack("!I", len(fields) + 4) + fields)
 
     async def _relay_to_standby(self, client: Stream, startup: bytes) -> None:

@@ -28,6 +28,9 @@ class Cluster:
     past: tuple[str, ...] = ()
     """The backups without an id that it recognizes."""
 
+    def has_region(self, name: str) -> bool:
+        return name == self.region
+
     def created_legacy_backup(self, target: BackupTarget, backup_id: str) -> bool:
         return backup_id in self.past
 

@@ -1,0 +1,144 @@
+"""A region is renamed while it serves, and clients, options, backups and snapshots with the old name keep working."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from botocore.exceptions import ClientError
+
+from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.node_state.primary_store import find_layout
+from tests.support.cluster.added_regions import Site, sites
+from tests.support.identities import allow, document
+from tests.support.manual.blocks import shell_block
+from tests.support.node_process import READY_SECONDS
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.timeout(1200)
+
+BODY = os.urandom(300_000)
+RENAME = ("admin", "regions", "rename", "--name")
+
+
+@pytest.fixture
+def machines(tmp_path: Path) -> Iterator[list[Site]]:
+    with sites(tmp_path, 4) as found:
+        yield found
+
+
+def fill(site: Site, credentials: dict[str, str]) -> None:
+    s3 = site.app(credentials).s3()
+    s3.create_bucket(Bucket="photos")
+    s3.put_object(Bucket="photos", Key="cat", Body=BODY)
+
+
+def assert_served(site: Site, credentials: dict[str, str], region: str) -> None:
+    answer = site.app(credentials).raw("GET", "/photos/cat")
+    assert (answer.status, answer.body == BODY) == (200, True)
+    assert site.app(credentials).raw("HEAD", "/photos").headers["x-amz-bucket-region"] == region
+
+
+def denying_deletions_in(*regions: str) -> str:
+    condition = {"StringEquals": {"aws:RequestedRegion": list(regions)}}
+    return document(allow("s3:*"), {**allow("s3:DeleteObject"), "Effect": "Deny", "Condition": condition})
+
+
+def test_a_node_keeps_its_clients_and_its_denials(machines: list[Site]) -> None:
+    node = machines[0]
+    node.environment["REGION"] = "lab"
+    node.serve()
+    credentials = node.credentials
+    fill(node, credentials)
+    app = node.app(credentials)
+    iam = app.client("iam")
+    iam.create_user(UserName="ann")
+    iam.put_user_policy(UserName="ann", PolicyName="careful", PolicyDocument=denying_deletions_in("lab"))
+    ann = app.with_key(iam.create_access_key(UserName="ann")["AccessKey"]).s3()
+    session = app.client("sts").get_federation_token(Name="visitor", Policy=denying_deletions_in("lab"))["Credentials"]
+    assert "app default/ann" in node.refusal(*RENAME, "lab", "--to", "europe")
+    iam.put_user_policy(UserName="ann", PolicyName="careful", PolicyDocument=denying_deletions_in("lab", "europe"))
+
+    node.anvil(*RENAME, "lab", "--to", "europe")
+    assert_served(node, credentials, "europe")
+    app.s3().create_bucket(Bucket="new", CreateBucketConfiguration={"LocationConstraint": "lab"})
+    with pytest.raises(ClientError, match="AccessDenied"):
+        ann.delete_object(Bucket="photos", Key="cat")
+    with pytest.raises(ClientError, match="InvalidToken"):
+        app.with_key(session).s3().delete_object(Bucket="photos", Key="cat")
+    assert node.document(*RENAME, "lab", "--to", "europe") == {"name": "europe", "former_names": ["lab"]}
+
+
+@pytest.mark.long
+def test_options_backups_and_snapshots_outlive_the_name(machines: list[Site], tmp_path: Path) -> None:
+    node = machines[0]
+    node.environment |= {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "1", "METADATA_SNAPSHOT_TIME_PERCENT": "100"}
+    node.serve()
+    credentials = node.credentials
+    fill(node, credentials)
+    (place := tmp_path / "backups").mkdir()
+    before = node.document("backup", "create", str(place))
+    node.anvil(*shell_block("deploy/regions.md", "regions rename").split()[1:])
+    assert "stays with the region" in node.refusal("admin", "regions", "create", "--name", "us-east-1")
+    node.stop()
+    assert "Start it" in node.refusal(*RENAME, "frankfurt", "--to", "mainz")
+    node.serve()
+    assert_served(node, credentials, "frankfurt")
+    node.anvil("cluster", "status")
+
+    node.app(credentials).s3().delete_object(Bucket="photos", Key="cat")
+    node.anvil("backup", "restore", str(place), "--bucket", "photos")
+    assert_served(node, credentials, "frankfurt")
+    assert node.document("backup", "create", str(place)) != before
+
+    def newest_region() -> str:
+        return str(next(row["region"] for row in node.document("recover", "--list") if row["state"] == "finished"))
+
+    wait_until(lambda: newest_region() == "frankfurt", "there is a new snapshot", READY_SECONDS)
+    node.stop()
+    shutil.rmtree(find_layout(node.stores).postgres)
+    node.run("recover")  # The object may have been restored after the snapshot.
+    node.serve()
+    assert node.app(credentials).raw("HEAD", "/photos").headers["x-amz-bucket-region"] == "frankfurt"
+    node.anvil(*RENAME, "frankfurt", "--to", "us-east-1")
+    assert node.app(credentials).raw("HEAD", "/photos").headers["x-amz-bucket-region"] == "us-east-1"
+
+
+@pytest.mark.long
+@pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed")
+def test_a_cluster_and_an_added_region_are_renamed(machines: list[Site], tmp_path: Path) -> None:
+    first, second, europe, successor = machines
+    first.serve("cluster", "init")
+    second.serve("cluster", "join", first.anvil("cluster", "token"))
+    europe.add_region(first, "europe")
+    credentials = first.credentials
+    fill(europe, credentials)
+    (place := tmp_path / "backups").mkdir()
+    europe.anvil("backup", "create", str(place))
+    assert "ask a node of 'europe'" in first.refusal(*RENAME, "europe", "--to", "paris")
+    assert "already exists" in first.refusal(*RENAME, "us-east-1", "--to", "europe")
+
+    first.anvil(*RENAME, "us-east-1", "--to", "america")
+    europe.anvil(*RENAME, "europe", "--to", "paris")
+    assert_served(europe, credentials | {"AWS_REGION": "europe"}, "paris")
+    for machine in (first, second):
+        machine.wait_until_ready()
+        assert machine.app(credentials).raw("GET", "/photos/cat").headers["x-amz-bucket-region"] == "paris"
+    second.app(credentials).s3().create_bucket(Bucket="documents")
+    assert first.app(credentials).raw("HEAD", "/documents").headers["x-amz-bucket-region"] == "america"
+
+    first.stop()
+    europe.stop()
+    europe.serve()
+    assert_served(europe, credentials, "paris")
+    first.serve()
+    europe.stop()
+    token = first.anvil("cluster", "token", "--region", "paris", "--replace")
+    init = ("cluster", "init", token, "--no-start", *successor.flags)
+    wait_until(lambda: successor.run(*init).returncode == 0, "the region has been silent", READY_SECONDS, 5)
+    successor.serve()
+    successor.anvil("backup", "restore", str(place))
+    assert_served(successor, credentials, "paris")

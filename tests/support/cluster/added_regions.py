@@ -1,0 +1,57 @@
+"""Single machines on loopback ports that form a first region, and further ones by tokens."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from tests.support.cluster.enrollment import app_at
+from tests.support.cluster.loopback_machine import Machine
+from tests.support.node_process import read_credentials
+from tests.support.programs.local_cluster import PORTS_APART, free_port_block
+from tests.support.s3_node import App
+
+
+class Site(Machine):
+    def anvil(self, *arguments: str) -> str:
+        """Run a command that must succeed, and return its output."""
+        done = self.run(*arguments)
+        assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}"
+        return done.stdout.strip()
+
+    def document(self, *arguments: str) -> Any:
+        return json.loads(self.anvil(*arguments, "--format", "json"))
+
+    def refusal(self, *arguments: str) -> str:
+        """Run a command that must fail with a message, and return that."""
+        done = self.run(*arguments)
+        assert done.returncode in (1, 2) and "Traceback" not in done.stderr, f"{arguments}: {done.stdout}{done.stderr}"
+        return done.stderr
+
+    def serve(self, *arguments: str) -> None:
+        self.start(*arguments or ["serve"], *self.flags)
+        self.wait_until_ready()
+
+    def add_region(self, home: Site, name: str, *flags: str) -> None:
+        self.serve("cluster", "init", home.anvil("cluster", "token", "--region", name, *flags))
+
+    @property
+    def credentials(self) -> dict[str, str]:
+        return read_credentials(self.stores[0] / "credentials.env")
+
+    def app(self, credentials: dict[str, str]) -> App:
+        return app_at(self.port, credentials)
+
+
+@contextmanager
+def sites(directory: Path, count: int, drives: int = 1) -> Iterator[list[Site]]:
+    port = free_port_block(count)
+    found = [Site(directory / f"m{number}", port + number * PORTS_APART, drives) for number in range(count)]
+    try:
+        yield found
+    finally:
+        for site in reversed(found):
+            site.stop()
