@@ -188,6 +188,7 @@ def test_a_tenant_makes_a_remote_receive_only_a_few_questions_about_buckets(
     assert 0 < len(paths) <= 20
 
 
+@pytest.mark.long
 def test_a_person_replicates_to_a_remote(
     console: WebDriver, admin: ConsolePerson, node: RunningNode, add: Add, *, bucket: str, s3: Any
 ) -> None:

@@ -52,6 +52,7 @@ def last_change(admin: ConsolePerson, bucket: str) -> list[str]:
     return re.findall(r"/auditentry/(\d+)/change/", admin.get(f"control/auditentry/?q={bucket}")[1])[:1]
 
 
+@pytest.mark.long
 def test_sent_twice_stale_and_as_a_viewer(admin: ConsolePerson, node: RunningNode, s3: Any, bucket: str) -> None:
     for body in (b"old", b"new"):
         s3.put_object(Bucket=bucket, Key="a.txt", Body=body)

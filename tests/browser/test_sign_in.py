@@ -32,6 +32,7 @@ def submit(browser: WebDriver, **fields: str) -> None:
     field.send_keys(Keys.ENTER)
 
 
+@pytest.mark.long
 def test_second_factor_from_setup_to_sign_in(
     browser: WebDriver, node: RunningNode, admin: ConsolePerson, tenant_id: str
 ) -> None:

@@ -196,6 +196,7 @@ def test_the_other_nodes_serve_and_take_over_the_leases_of_a_dead_node(cluster: 
     assert victim.app.raw("GET", f"/survives/{others[0].host.name}").body == b"new"
 
 
+@pytest.mark.long
 def test_a_sqlite_file_is_shared_over_any_node_while_one_dies(cluster: Cluster, tmp_path: Path) -> None:
     pytest.importorskip("apsw")
     members, victim = cluster.members, cluster.members[0]

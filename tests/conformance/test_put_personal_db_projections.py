@@ -19,7 +19,7 @@ from tests.support.ways import way
 pytest.importorskip("apsw")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_file_with_some_rows_follows_the_group(s3_node: S3Node, s3: Any, bucket: str, tmp_path: Path) -> None:
     laptop = Device(tmp_path / "laptop", s3_node.main)
     laptop.sql(SCHEMA)

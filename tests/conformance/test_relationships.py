@@ -151,7 +151,7 @@ def test_a_ban_from_a_subfolder_holds_for_reads_listings_searches_and_watches(s3
         assert next(changes) == "team/hr/open/rules"
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_ban_removes_rows_from_a_projection(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
     pytest.importorskip("apsw")
     s3_node.manage("tenants_create", "--name", "banning-rows")

@@ -38,10 +38,8 @@ def stop_with_data(node: DriveNode) -> tuple[DriveLoad, dict[Path, str]]:
     return load, before
 
 
-@pytest.mark.parametrize(
-    ("stores", "is_stopped"),
-    [(1, True), pytest.param(1, False, marks=pytest.mark.long), pytest.param(3, False, marks=pytest.mark.long)],
-)
+@pytest.mark.parametrize(("stores", "is_stopped"), [(1, True), (1, False), (3, False)])
+@pytest.mark.long
 def test_stores_that_arrive_under_a_running_node_stay_intact(stores: int, is_stopped: bool, tmp_path: Path) -> None:
     with drive_node(tmp_path, stores) as node:
         load, before = stop_with_data(node)

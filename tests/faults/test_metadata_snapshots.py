@@ -139,6 +139,7 @@ def test_invalid_recovery_attempts_are_refused_and_change_nothing(
     assert rows(databases.global_url, "SELECT name FROM control_region") == [("in-use",)]
 
 
+@pytest.mark.long
 def test_a_lost_first_store_and_a_damaged_descriptor_lose_nothing(
     site: Site, original: Site, databases: Databases, request: pytest.FixtureRequest
 ) -> None:

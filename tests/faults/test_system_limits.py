@@ -151,6 +151,7 @@ def test_uploads_beyond_the_open_files_are_refused_and_the_others_keep_their_red
     assert node.put("afterwards", len(BODY)) == 200
 
 
+@pytest.mark.long
 def test_shards_leave_inodes_for_the_database(node: LimitedNode) -> None:
     assert node.put("old", 200_000) == 200
     with node.free_inodes(900):

@@ -25,6 +25,7 @@ def clients(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     return Clients(file, tmp_path_factory.mktemp("home"))
 
 
+@pytest.mark.long
 def test_files_there_and_back(clients: Clients, tmp_path: Path) -> None:
     (tmp_path / "small ü 👩‍👧").write_bytes(b"abc")
     (tmp_path / "large").write_bytes(os.urandom(1 << 20) * 40)

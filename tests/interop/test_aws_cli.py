@@ -96,6 +96,7 @@ def test_a_tree_there_and_back(clients: Clients, tree: Tree, bucket: str, crowde
     assert len(clients.shell(f"aws s3 ls s3://{crowded}").splitlines()) == MANY_KEYS
 
 
+@pytest.mark.long
 def test_moves_filters_and_a_stream(clients: Clients, bucket: str, tmp_path: Path) -> None:
     for name in ("one.jpg", "two.jpg", "notes.txt"):
         (tmp_path / "photos" / name).parent.mkdir(exist_ok=True)

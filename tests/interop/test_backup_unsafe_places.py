@@ -61,6 +61,7 @@ def mounted(share: Path, mount_point: Path) -> Iterator[None]:
 
 
 @pytest.mark.skipif(not can_mount(), reason="needs to mount file systems: run as root")
+@pytest.mark.long
 def test_nothing_is_written_below_a_missing_mount(source: RunningNode, tmp_path: Path) -> None:
     share, nas = tmp_path / "share", tmp_path / "the nas"
     share.mkdir()
@@ -126,6 +127,7 @@ def test_a_rule_that_expires_files_fails_the_backup(source: RunningNode, minio: 
     assert (result["blobs_written"], result["removed"]) == (0, [])
 
 
+@pytest.mark.long
 def test_archived_files_are_copied_again(source: RunningNode, s3_node: S3Node) -> None:
     s3, bucket = s3_node.main.s3(), name("backups")
     s3.create_bucket(Bucket=bucket)
@@ -139,6 +141,7 @@ def test_archived_files_are_copied_again(source: RunningNode, s3_node: S3Node) -
         assert s3.list_objects_v2(Bucket=bucket, Prefix="blobs/")["Contents"][0]["StorageClass"] == "STANDARD"
 
 
+@pytest.mark.long
 def test_reused_files_stay_locked_as_long_as_the_backup(source: RunningNode, minio: OtherStore, tmp_path: Path) -> None:
     s3, place = minio.s3(), minio_place(minio, tmp_path)
     location = f"s3://{place.bucket}"

@@ -72,6 +72,7 @@ def registry(clients: Clients, bucket: str, tmp_path: Path) -> Iterator[str]:
         yield f"127.0.0.1:{port}"
 
 
+@pytest.mark.long
 def test_an_image_can_be_pushed_pulled_and_deleted(
     clients: Clients, bucket: str, registry: str, tmp_path: Path
 ) -> None:

@@ -187,6 +187,7 @@ def test_a_backup_is_exported_and_a_second_run_only_adds(stopped: Stopped, tmp_p
     assert file_states(stopped.backups) == before
 
 
+@pytest.mark.long
 def test_a_second_run_fills_the_empty_file_of_a_link_and_keeps_an_edited_catalog(
     stopped: Stopped, tmp_path: Path
 ) -> None:
@@ -210,6 +211,7 @@ def test_drives_are_exported_from_a_mirror_when_the_database_drive_is_lost(stopp
     assert file_states(stopped.drives[0].parent) == before
 
 
+@pytest.mark.long
 def test_the_mirror_is_used_instead_of_an_outdated_first_drive(stopped: Stopped, tmp_path: Path) -> None:
     result = export(stopped.outdated, *stopped.drives[1:], tmp_path, "--bucket=local", status=0)
     assert files_in(tmp_path / "local") == BODIES

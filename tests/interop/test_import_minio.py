@@ -480,6 +480,7 @@ def test_quotas_and_public_access_follow_the_source(migration: Migration) -> Non
     expect(Probe("GET", f"/{bucket}/a"), allowed=[], refused=[new.key("")])
 
 
+@pytest.mark.long
 def test_a_new_importing_key_rewrites_only_changed_secrets(migration: Migration) -> None:
     old, new = migration.old, migration.new
     old.user("rekey-same", "readwrite")

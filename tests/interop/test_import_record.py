@@ -123,6 +123,7 @@ def move(s3_node: S3Node, tmp_path: Path, capsys: pytest.CaptureFixture[str]) ->
         yield Move(Volume(tmp_path / "minio", has_kms=False), new_tenant(s3_node), tmp_path, capsys)
 
 
+@pytest.mark.long
 def test_deletions_hold_without_the_local_journal(move: Move, s3_node: S3Node) -> None:
     s3, kept = move.target.s3(), move.plain_bucket("stays", "deleted", "rewritten", "away")
     deleted, reused = move.plain_bucket("a"), move.plain_bucket("a")
@@ -236,6 +237,7 @@ def test_what_was_not_read_back_stays_also_after_an_interruption(move: Move) -> 
     assert not list(top.glob("d?/*")) and not move.problem
 
 
+@pytest.mark.long
 def test_an_edited_built_in_policy_and_reserved_tags_arrive_and_deleted_keys_do_not(move: Move) -> None:
     with move.volume.minio() as minio, admin_session(minio) as old:
         bucket = make_bucket(minio.s3(), versioning=True)
@@ -284,6 +286,7 @@ def test_a_resumed_removal_compares_the_untouched_keys_again(move: Move) -> None
     assert (move.data / bucket / "a").read_text() == "first"
 
 
+@pytest.mark.long
 def test_a_removal_names_the_access_that_changed_only_at_minio(move: Move) -> None:
     changed = ["late-deleted", "late-disabled", "late-enabled", "late-rotated"]
     with move.volume.minio() as minio, admin_session(minio) as old:

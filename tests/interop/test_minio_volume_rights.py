@@ -74,6 +74,7 @@ def readers(root: App, *names: str) -> set[str]:
         return {name for name in names if admin.key(name).raw("GET", "/data/a").status == 200}
 
 
+@pytest.mark.long
 def test_keys_keep_their_rights_and_unknown_settings_are_reported(volume: Volume) -> None:
     [drive] = volume.paths
     with volume.minio() as minio, admin_session(minio) as admin:

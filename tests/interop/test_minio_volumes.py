@@ -122,14 +122,10 @@ def test_a_volume_is_taken_over_despite_a_kill_and_removed_after_a_comparison(di
 
 @pytest.mark.parametrize(
     ("drives", "is_old"),
-    [
-        (SIX, True),
-        pytest.param(SIX, False, marks=pytest.mark.long),
-        pytest.param(("data",), True, marks=pytest.mark.long),
-        pytest.param(("d{1...8}", "e{1...4}"), False, marks=pytest.mark.long),
-    ],
+    [(SIX, True), (SIX, False), (("data",), True), (("d{1...8}", "e{1...4}"), False)],
     ids=["old-six", "new-six", "old-one", "pools"],
 )
+@pytest.mark.long
 def test_every_answer_is_minios_although_a_drive_is_missing(directory: Path, drives: tuple[str], is_old: bool) -> None:
     volume = Volume(directory, drives, is_old, has_kms=drives != ("data",))
     sets = {"MINIO_ERASURE_SET_DRIVE_COUNT": "4"} if len(drives) > 1 else {}

@@ -127,6 +127,7 @@ def test_shared_data_is_local_while_one_of_its_objects_is(
     assert len(colder.object_keys()) == 1 and read_all(s3, bucket) == {"cold": body}
 
 
+@pytest.mark.long
 def test_a_restore_keeps_a_local_copy_which_replaces_a_damaged_one(
     node: DriveNode, minio: OtherStore, s3: Any, bucket: str, tmp_path: Path
 ) -> None:
@@ -382,6 +383,7 @@ def test_compressed_objects_stay_compressed_on_a_tier(node: DriveNode, minio: Ot
     )
 
 
+@pytest.mark.long
 def test_events_and_listings_report_a_move_only_when_it_has_happened(
     node: DriveNode, minio: OtherStore, s3: Any, bucket: str
 ) -> None:

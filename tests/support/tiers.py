@@ -24,8 +24,8 @@ from xdist.scheduler import LoadFileScheduling
 
 QUICK_TIERS = ("conformance", "property", "tidy", "unit")
 """The directories of quick tests. The Makefile lists them too, and a tidy test compares the two lists."""
-SLICES = 48
-"""With more slices, the longest test would cost more than an equal share."""
+SLICES = 96
+"""More slices would save little, because a dozen tests already cost more than an equal share."""
 COSTS = Path(__file__).with_name("long_test_costs.txt")
 _COSTS_HEADER = "# The seconds of each long test, written by `make test-long ARGS=--record-costs`.\n"
 _SHORTEST_HASH = 7

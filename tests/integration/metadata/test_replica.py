@@ -80,6 +80,7 @@ async def test_listings_include_all_earlier_writes(store: MetadataStore, bucket:
     assert answered("replica") > before
 
 
+@pytest.mark.long
 async def test_listings_include_asynchronous_commits(
     store: MetadataStore, bucket: BucketRecord, pair: ServerPair
 ) -> None:

@@ -89,6 +89,7 @@ def test_a_stream_that_stopped_at_any_page_has_a_clean_end(received: Received) -
         assert wal.is_clean_end(segments, end), position
 
 
+@pytest.mark.long
 def test_a_flipped_byte_is_not_mistaken_for_the_end_of_the_wal(received: Received) -> None:
     chance = random.Random(4)
     assert len(received.records) >= 200

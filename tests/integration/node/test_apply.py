@@ -122,6 +122,7 @@ def test_the_settings_work_for_clients(operator: Operator) -> None:
     wait_until(lambda: ("ObjectCreated:Put", "keep/a") in operator.receiver.told("photos"), "the webhook is called")
 
 
+@pytest.mark.long
 def test_a_second_run_and_the_description_change_nothing(operator: Operator) -> None:
     audited = operator.node.manage("audit_list", "--limit", "1")
     assert operator.apply(EXAMPLE.read_text()) == []
@@ -155,6 +156,7 @@ def test_the_description_sets_up_an_equal_deployment(operator: Operator, tmp_pat
             pass
 
 
+@pytest.mark.long
 def test_a_plan_equals_its_run_and_removes_no_data(operator: Operator) -> None:
     first = """
         tenants:
@@ -205,6 +207,7 @@ def test_a_plan_equals_its_run_and_removes_no_data(operator: Operator) -> None:
     assert status_of(s3.put_object, Bucket="spare", Key="b") == 403
 
 
+@pytest.mark.long
 def test_every_mistake_is_named_by_its_line_and_nothing_changes(operator: Operator) -> None:
     text = """tenants:
   thief:
@@ -388,6 +391,7 @@ def test_pruning_ends_only_what_the_file_gave_and_lifts_no_deny(operator: Operat
 
 
 @pytest.mark.long
+@pytest.mark.long
 def test_pruning_spares_other_files_reused_names_and_the_root_key(operator: Operator) -> None:
     shared = {"boss": app_with("duo-boss")}
     deny = {"Effect": "Deny", "Action": "s3:DeleteObject", "Resource": "*"}
@@ -436,6 +440,7 @@ def test_the_description_keeps_rights_or_names_who_would_lose_them(operator: Ope
     assert "club/grouped" in difference and "IAM group limited" in difference
 
 
+@pytest.mark.long
 def test_a_restart_undoes_no_revocation_and_survives_conflicts(operator: Operator, tmp_path: Path) -> None:
     deleted, disabled = "deleted-through-iam", "disabled-through-iam"
     revoked = (deleted, disabled, "reset", "removed")

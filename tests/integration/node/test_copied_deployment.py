@@ -35,6 +35,7 @@ def start_copy(start_node: StartNode, source: Node, name: str, *, is_move: bool 
     return node
 
 
+@pytest.mark.long
 def test_a_copy_starts_paused_and_a_moved_store_does_not(start_node: StartNode, tmp_path: Path) -> None:
     original, place, secret = start_node("original", {"WORKERS": "1"}), tmp_path / "backups", tmp_path / "secret"
     secret.write_text("unused")

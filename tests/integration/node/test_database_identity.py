@@ -79,6 +79,7 @@ def check_that_verify_fails_until_deletion(node: Node, s3: Any, version_id: str)
     node.command("verify")
 
 
+@pytest.mark.long
 def test_an_older_global_database_gives_nothing_to_a_newcomer(site: Site, tmp_path: Path) -> None:
     first, added, newer = (str(tmp_path / name) for name in ("a", "added", "newer"))
     node = site.start("a")

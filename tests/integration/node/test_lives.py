@@ -49,6 +49,7 @@ def is_refused(node_address: str) -> bool:
     return False
 
 
+@pytest.mark.long
 def test_a_request_that_never_ends_does_not_keep_a_node_from_stopping(start_node: StartNode) -> None:
     node = start_node(environ={"DRAIN_SECONDS": "1"})
     node.wait_ready()

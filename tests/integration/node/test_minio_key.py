@@ -21,6 +21,7 @@ KEY, OTHER_KEY = (f"my-key:{base64.b64encode(bytes([byte]) * 32).decode()}" for 
 KEY_FILE = "secrets/secret_encryption_key"
 
 
+@pytest.mark.long
 def test_the_drives_of_an_existing_node_become_useless_without_the_key(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:

@@ -134,6 +134,7 @@ def assert_slow_down(reply: Reply) -> None:
     assert reply.headers["retry-after"] == "1"
 
 
+@pytest.mark.long
 def test_documents_beyond_an_apps_memory_are_told_to_slow_down(start_node: StartNode) -> None:
     """A document keeps four times its size reserved until its request ends."""
     node = start_node(environ={"WORKERS": "1", "TRANSFER_MEMORY": "8MiB"})

@@ -82,6 +82,7 @@ def test_metrics_add_up_over_the_processes(node: Node) -> None:
     assert "anvil_node_uptime_seconds" in text
 
 
+@pytest.mark.long
 def test_metrics_tell_what_buckets_hold_and_forget_deleted_ones(node: Node) -> None:
     url = node.description["api_url"]
     access_key, secret = node.credentials["AWS_ACCESS_KEY_ID"], node.credentials["AWS_SECRET_ACCESS_KEY"]
@@ -127,6 +128,7 @@ def test_commands_reach_a_running_node(node: Node) -> None:
     assert node.get("/ready")[0] == 200
 
 
+@pytest.mark.long
 def test_commands_start_the_database_where_no_node_runs(tmp_path: Path) -> None:
     environ = {**os.environ, "STORAGE_PATH": str(tmp_path / "data")}
 

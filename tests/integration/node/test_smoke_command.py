@@ -33,6 +33,7 @@ def run(node: Node, *arguments: str) -> tuple[int, dict[int, Any]]:
     return done.returncode, {row["number"]: row for row in json.loads(done.stdout)}
 
 
+@pytest.mark.long
 def test_smoke_runs_every_check_and_cleans_up(start_node: StartNode) -> None:
     node = start_node("data")
     node.wait_ready()

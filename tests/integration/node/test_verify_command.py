@@ -48,6 +48,7 @@ def totals_of(output: str) -> dict[str, Any]:
     return dict(json.loads(output)["totals"])
 
 
+@pytest.mark.long
 def test_verify_reports_a_missing_shard_by_exit_status_and_in_every_format(node: Node) -> None:
     code, out, err = run(node, "verify", "--read", "--format", "json")
     assert (code, err) == (0, "")
