@@ -38,9 +38,8 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
         while connection.execute("SELECT pg_try_advisory_xact_lock(%s)", [_MIGRATION_LOCK]).fetchone() != (True,):
             connection.rollback()
             time.sleep(_LOCK_RETRY_SECONDS)
-        changed = [
-            alias for alias in changed if lacks_migrations(urls[alias], alias)
-        ]  # Another node may have migrated first.
+        # Another node may have migrated first.
+        changed = [alias for alias in changed if lacks_migrations(urls[alias], alias)]
         for alias in changed:
             load_initial_schema(urls[alias], alias)
             if not lacks_migrations(urls[alias], alias):

@@ -11,6 +11,8 @@ import json
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
+from psycopg import sql
+
 AUDIT_TABLE: Final = "control_auditentry"
 """The one table that is created without its rows. It takes the entries that are written during a cut."""
 _OMITTED: Final = (
@@ -103,15 +105,12 @@ def create(original: Any, copy: Any, tables: Sequence[Table]) -> None:
 
 def refresh(original: Any, copy: Any, table: str, keys: Sequence[str]) -> None:
     """Make the rows with these keys equal to the originals. Each key is a JSON object of the key's columns."""
-    name, columns = _quote(table), ", ".join(map(_quote, json.loads(keys[0])))
+    name = sql.Identifier(table).as_string()
+    columns = sql.SQL(", ").join(map(sql.Identifier, json.loads(keys[0]))).as_string()
     records = copy.mogrify("%s", [f"[{','.join(keys)}]"])
     selection = f"({columns}) IN (SELECT {columns} FROM jsonb_populate_recordset(NULL::{name}, {records}))"
     copy.execute(f"DELETE FROM {name} WHERE {selection}")
     _move(original, copy, name, selection)
-
-
-def _quote(name: str) -> str:
-    return '"{}"'.format(name.replace('"', '""'))
 
 
 def _move(original: Any, copy: Any, table: str, selection: str) -> None:

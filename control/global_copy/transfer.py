@@ -118,7 +118,7 @@ class GlobalCopy:
         self._lifetime = lifetime
 
     def keep_current(self) -> None:
-        """Do whatever the copy needs. This is two queries if it needs nothing."""
+        """Do whatever the copy needs. This is three queries if it needs nothing."""
         self.send_local_changes()
         state = read_state()
         if state.token is None:

@@ -1,10 +1,9 @@
-"""A link to the tests' PostgreSQL that can delay its traffic, or hold it back silently as a cut cable does."""
+"""A link to the tests' PostgreSQL that can hold its traffic back silently, as a cut cable does."""
 
 from __future__ import annotations
 
 import socket
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
@@ -17,8 +16,6 @@ class WideAreaLink:
     def __init__(self, url: str) -> None:
         target = conninfo_to_dict(url)
         self._path = f"{target['host']}/.s.PGSQL.5432"
-        self.delay_seconds = 0.0
-        """The delay in each direction."""
         self._is_up = threading.Event()
         self._is_up.set()
         self._sockets = [listener := socket.create_server(("127.0.0.1", 0))]
@@ -54,7 +51,6 @@ class WideAreaLink:
     def _carry(self, source: socket.socket, sink: socket.socket) -> None:
         with suppress(OSError):
             while data := source.recv(1 << 20):
-                time.sleep(self.delay_seconds)
                 self._is_up.wait()
                 sink.sendall(data)
         self._is_up.wait()
