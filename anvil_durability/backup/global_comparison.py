@@ -7,6 +7,7 @@ from datetime import datetime
 from anvil_durability.backup.rows.saved_tables import SavedTables
 from anvil_durability.backup.targets.base import BackupFailed
 from control.models import Bucket, BucketPhase, EncryptionKeyVersion, Region, Tenant
+from control.services import region_renaming
 from control.services.buckets import unclaimed_buckets
 from dataplane.metadata.database.tables import BUCKET_STATE
 
@@ -42,6 +43,15 @@ def describe_later_buckets(tables: SavedTables, region: str) -> list[str]:
         f"The bucket {name!r} is empty, because it was created later. Whatever it held is lost."
         for pk, name in buckets.values_list("pk", "name")
         if str(pk) not in saved
+    ]
+
+
+def describe_outdated_policies(region: str) -> list[str]:
+    """Return a message for each restored policy of a vector bucket that is from before the region was renamed."""
+    return [
+        f"The policy of the vector bucket {name!r} has only a former name of the region, so its statements may not "
+        f"apply. Put it again with {region!r}."
+        for name in region_renaming.outdated_vector_policies(region)
     ]
 
 

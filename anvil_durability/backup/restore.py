@@ -207,9 +207,10 @@ def require_compatible(options: DurabilityOptions, manifest: Manifest, *, replac
     _require_version(manifest)
     if options.region == manifest.region:
         return
-    if replaces_global or str(regions.find(manifest.region)) != options.region:  # The region may have been renamed.
+    renamed = regions.find(manifest.region)
+    if replaces_global or renamed is None or renamed.name != options.region:
         raise BackupFailed(
-            f"the backup is of the region {manifest.region!r} and REGION is {options.region!r}: start the nodes with "
+            f"the backup is of the region {manifest.region!r} and REGION is {options.region!r}: start new nodes with "
             f"REGION={manifest.region}"
         )
 

@@ -16,7 +16,6 @@ from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.authority import AuthorityState, files_lock
 from anvil_durability.cluster.certificates import LIFETIME, key_fingerprint, load_key, remaining_validity
 from anvil_durability.cluster.database.state import DatabaseState, PendingStep
-from anvil_durability.cluster.home import guest_name, is_guest_name
 from anvil_durability.cluster.issuer import Issuer, describe_members, record_certificate
 from anvil_durability.cluster.membership import (
     ClusterError,
@@ -26,7 +25,7 @@ from anvil_durability.cluster.membership import (
     require_membership,
 )
 from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved
-from anvil_durability.cluster.revocations import RemovedMember, Revocations
+from anvil_durability.cluster.revocations import RemovedMember, Revocations, guest_name, is_guest_name
 from anvil_durability.cluster.secret_sync import synchronize_secrets
 from anvil_durability.cluster.shared_values import JoinPolicy
 from anvil_durability.databases.change_token import global_snapshot
@@ -208,16 +207,16 @@ class MemberAgent:
         # A node that was mistaken for lost may be the primary or a needed voter, so it first hands over its role.
         exempt = [name, *(host.name for host in DatabaseState.load(self._layout).hosts)]
         admitted, shut_out = guest_clusters.guests()
-        removed |= {guest_name(row.public_key): RemovedMember("", sorted(row.certificates)) for row in shut_out}
-        exempt += [guest_name(row.public_key) for row in admitted]
-        keys = [row.public_key for row in (*active, *admitted)]
+        removed |= {guest_name(row.cluster, row.name): RemovedMember("", sorted(row.certificates)) for row in shut_out}
+        exempt += [guest_name(row.cluster, row.name) for row in admitted]
+        keys, clusters = [row.public_key for row in (*active, *admitted)], guest_clusters.admitted_clusters()
         with files_lock(self._files):
             # A recovered database has forgotten the guests, whose certificates are still valid.
             earlier = {
                 name: each for name, each in Revocations.load(self._files).removed.items() if is_guest_name(name)
             }
             if not self._thread.is_stopping:
-                Revocations(earlier | removed, keys).without(exempt).save(self._files)
+                Revocations(earlier | removed, keys, clusters).without(exempt).save(self._files)
 
 
 def _current_snapshot() -> str:

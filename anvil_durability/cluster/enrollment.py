@@ -107,7 +107,7 @@ def create_cluster(
     cluster_id = cluster_id_of(certificate_fingerprint(authority.certificate))
     write_private(files.certificate, authority.issue(member, ensure_key(files.key).public_key()))
     if isinstance(shared, Redemption):
-        response = _add_region(candidate, shared, cluster_id, [member])
+        response = _add_region(candidate, shared, cluster_id, [member], [])
         write_private(files.joining, _ADD_REGION.encode())
         install_home(files.layout, response, [shared.token.id])
         shared = dict(response["options"])
@@ -142,11 +142,13 @@ def join_cluster(
     return _install(candidate, token, *_redeem(candidate, Redemption(token, wait_seconds, report), request))
 
 
-def reconnect(candidate: Candidate, redemption: Redemption, redeemed: Sequence[str]) -> None:
+def reconnect(
+    candidate: Candidate, redemption: Redemption, redeemed: Sequence[str], region_names: Sequence[str]
+) -> None:
     """Introduce a stopped guest to a home that does not know it, or that it cannot find, and take its secrets."""
     layout = candidate.layout
     record = require_membership(layout)
-    response = _add_region(candidate, redemption, record.cluster_id, record.database_members)
+    response = _add_region(candidate, redemption, record.cluster_id, record.database_members, region_names)
     adopt_secrets(layout, response["options"])
     install_home(layout, response, [*redeemed, redemption.token.id])
 
@@ -156,9 +158,16 @@ def _refuse_unfinished(files: ClusterFiles, *, resumed: str) -> None:
         raise ClusterError(f"{files.layout.root} has begun to join a cluster. Repeat `{command}` to finish.")
 
 
-def _add_region(candidate: Candidate, redemption: Redemption, cluster_id: str, hosts: Sequence[Member]) -> Message:
+def _add_region(
+    candidate: Candidate, redemption: Redemption, cluster_id: str, hosts: Sequence[Member], region_names: Sequence[str]
+) -> Message:
     members = [dataclasses.asdict(host) for host in hosts]
-    request = {"operation": "add-region", "cluster_id": cluster_id, "database_members": members}
+    request = {
+        "operation": "add-region",
+        "cluster_id": cluster_id,
+        "database_members": members,
+        "region_names": region_names,
+    }
     return _redeem(candidate, redemption, request)[1]
 
 

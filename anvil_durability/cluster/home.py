@@ -26,8 +26,6 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 logger = logging.getLogger("anvil_durability.cluster.home")
 
 RECONNECT_ADVICE = "See docs/deploy/regions.md for how to reconnect the node."
-_GUEST_PREFIX = "guest:"
-_NAME_DIGITS = 40
 _RETRY_SECONDS = 5.0
 
 
@@ -39,6 +37,8 @@ class HomeRecord:
     """The tokens that this node has redeemed. A command that is repeated with one of them only starts the node."""
     refusal: str = ""
     """The home's reason for shutting the region out. Such a node must not serve from its region's copy either."""
+    generation: int = 0
+    """The newest generation of the home's database that has served. A primary of an older one has been superseded."""
 
     @classmethod
     def load(cls, layout: StorageLayout) -> HomeRecord:
@@ -46,21 +46,12 @@ class HomeRecord:
         path = HomeFiles(layout).record
         try:
             found = json.loads(path.read_bytes())
-            return cls(_members(found["hosts"]), tuple(found["token_ids"]), found["refusal"])
+            return cls(_members(found["hosts"]), tuple(found["token_ids"]), found["refusal"], found["generation"])
         except (FileNotFoundError, ValueError, KeyError, TypeError) as error:
             raise StorageError(f"{path} is missing or damaged. {RECONNECT_ADVICE}") from error
 
     def save(self, layout: StorageLayout) -> None:
         write_private(HomeFiles(layout).record, json.dumps(dataclasses.asdict(self), indent=1).encode() + b"\n")
-
-
-def guest_name(public_key: str) -> str:
-    """Return the name in a guest's certificate. It cannot be that of a member, or of a guest from another region."""
-    return _GUEST_PREFIX + public_key[:_NAME_DIGITS]
-
-
-def is_guest_name(name: str) -> bool:
-    return name.startswith(_GUEST_PREFIX)
 
 
 def describe_home(layout: StorageLayout) -> dict[str, Any]:
@@ -78,9 +69,11 @@ def install_home(layout: StorageLayout, description: Message, token_ids: Iterabl
     HomeRecord(_members(description["database_members"]), tuple(token_ids)).save(layout)
 
 
-def refresh_home(layout: StorageLayout) -> None:
+def refresh_home(layout: StorageLayout, generation: int = 0) -> None:
     """Fetch the home's database nodes, its authority and any due certificate. Raises `ClusterError`."""
     files, record = HomeFiles(layout), HomeRecord.load(layout)
+    if generation > record.generation:
+        (record := dataclasses.replace(record, generation=generation)).save(layout)
     known = AuthorityState.load(files)
     is_due = remaining_validity(files.certificate) < RENEWAL_THRESHOLD
     request = {"operation": "renew-guest", "revision": None if is_due else known.revision}

@@ -19,7 +19,7 @@ from anvil_durability.cluster.addresses import MAX_CLUSTER_PORT, is_loopback, pa
 from anvil_durability.cluster.authority import AuthorityState, advance_rotation, files_lock
 from anvil_durability.cluster.certificates import CertificateAuthority, key_fingerprint
 from anvil_durability.cluster.database.state import DatabaseState
-from anvil_durability.cluster.home import RECONNECT_ADVICE, describe_home, guest_name
+from anvil_durability.cluster.home import RECONNECT_ADVICE, describe_home
 from anvil_durability.cluster.membership import (
     PORT_COUNT,
     ClusterError,
@@ -31,6 +31,7 @@ from anvil_durability.cluster.membership import (
 )
 from anvil_durability.cluster.pod_enrollment import authority_proof, pod_proof
 from anvil_durability.cluster.protocol import ClusterUnavailable, MemberRemoved, Message, RegionRemoved
+from anvil_durability.cluster.revocations import guest_name
 from anvil_durability.cluster.shared_values import JoinPolicy, SharedOptions
 from anvil_durability.cluster.tokens import new_token, secret_digest
 from anvil_durability.storage_layout import StorageLayout
@@ -125,8 +126,9 @@ class Issuer:
             raise ValueError(cluster)
         details, digest = _details(request, key_fingerprint(key)), secret_digest(bytes.fromhex(request["secret"]))
         hosts = [_details(each) for each in request["database_members"]]
+        site = guest_clusters.Site(cluster, hosts, list(request["region_names"]))
         with transaction.atomic():  # A refusal leaves the token unused.
-            row, region = guest_clusters.admit(digest, cluster, details, hosts, origin=self._origin)
+            row, region = guest_clusters.admit(digest, site, details, origin=self._origin)
             shared = self._shared_options(request, details, region)
             response = {**self._guest_credentials(row, key, None), "options": shared}
         logger.info("A region has connected", extra={"region": region, "member": row.name, "address": row.address})
@@ -163,7 +165,7 @@ class Issuer:
 
     def _guest_credentials(self, row: ClusterMember, key: EllipticCurvePublicKey, revision: int | None) -> Message:
         """Describe this cluster to a guest, with a certificate unless it has one of the authority's `revision`."""
-        guest = Member(guest_name(row.public_key), row.address, row.port)
+        guest = Member(guest_name(row.cluster, row.name), row.address, row.port)
         with files_lock(self._files):
             state = AuthorityState.load(self._files)
             pem = b"" if revision == state.revision else CertificateAuthority.load(self._files).issue(guest, key)

@@ -7,6 +7,7 @@ never leaves the node. The list does not stop somebody who has the authority's k
 from __future__ import annotations
 
 import dataclasses
+import hashlib
 import json
 from collections.abc import Collection, Mapping
 
@@ -14,6 +15,16 @@ from anvil_durability.cluster.membership import ClusterFiles
 from anvil_durability.durable_files import write_private
 
 _FORMAT = 1
+_NAME_DIGITS = 32
+
+
+def guest_name(cluster: str, name: str) -> str:
+    """Return the name in the certificate of another cluster's member. It is short enough for one, and no DNS label."""
+    return f"{cluster}:{hashlib.sha256(name.encode()).hexdigest()[:_NAME_DIGITS]}"
+
+
+def is_guest_name(name: str) -> bool:
+    return ":" in name
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -33,6 +44,8 @@ class Revocations:
     """The removed members by name."""
     member_keys: list[str] = dataclasses.field(default_factory=list)
     """The key fingerprints of the other members, whose open connections outlive a replaced authority."""
+    guest_clusters: list[str] = dataclasses.field(default_factory=list)
+    """The clusters whose members may use this one's global database."""
 
     @classmethod
     def load(cls, files: ClusterFiles) -> Revocations:
@@ -41,7 +54,8 @@ class Revocations:
             found = json.loads(files.revocations.read_bytes())
             if found["format"] != _FORMAT:
                 return cls()
-            return cls({name: RemovedMember(**each) for name, each in found["removed"].items()}, found["member_keys"])
+            removed = {name: RemovedMember(**each) for name, each in found["removed"].items()}
+            return cls(removed, found["member_keys"], found.get("guest_clusters", []))
         except (FileNotFoundError, ValueError, KeyError, TypeError, AttributeError):
             return cls()
 
@@ -52,7 +66,14 @@ class Revocations:
             write_private(files.revocations, json.dumps(document, indent=1).encode() + b"\n")
 
     def without(self, names: Collection[str]) -> Revocations:
-        return Revocations({name: each for name, each in self.removed.items() if name not in names}, self.member_keys)
+        return dataclasses.replace(
+            self, removed={name: each for name, each in self.removed.items() if name not in names}
+        )
+
+    def admits(self, name: str) -> bool:
+        """Return whether the name in a trusted certificate is that of a member, or of a guest whose region exists."""
+        cluster = name.partition(":")[0]
+        return name not in self.removed and (not is_guest_name(name) or cluster in self.guest_clusters)
 
     @property
     def node_ids(self) -> frozenset[str]:

@@ -21,6 +21,7 @@ from anvil_durability.databases.database_urls import configure_django_databases
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.migrate import migrate
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres, create_databases
+from anvil_durability.snapshots.introspection import has_table, tables_with_rows
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.crypto.envelope import Envelope
 
@@ -55,10 +56,25 @@ def scratch_database(scratch: Path) -> Iterator[dict[str, str]]:
         urls = {GLOBAL_ALIAS: server.url(GLOBAL_DATABASE), REGIONAL_ALIAS: server.url(REGIONAL_DATABASE)}
         configure_django_databases(urls)
         migrate(urls)
+        _adopt_copy(urls)
         yield urls
     finally:
         connections.close_all()
         server.abandon()
+
+
+def _adopt_copy(urls: Mapping[str, str]) -> None:
+    """Fill an empty global database from the regional one's copy, which is all that an added region's drives have."""
+    with open_connection(urls[GLOBAL_ALIAS]) as control, open_connection(urls[REGIONAL_ALIAS]) as regional:
+        if tables_with_rows(control, ("control_store",)) or not has_table(regional, "control_store"):
+            return
+        control.execute("SET session_replication_role = replica")
+        for table in sorted(name for name in _NEEDED_TABLES if name.startswith("control_")):
+            name = sql.Identifier(table)
+            fields = regional.execute(sql.SQL("SELECT * FROM {} LIMIT 0").format(name)).description or ()
+            with regional.cursor().copy(sql.SQL("COPY {} TO STDOUT").format(name)) as rows:
+                replace_rows(control, [(table, [field.name for field in fields], map(bytes, rows))])
+        control.commit()
 
 
 def load_tables(urls: Mapping[str, str], files: FileSource, manifest: Manifest, envelope: Envelope) -> None:

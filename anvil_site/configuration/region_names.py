@@ -5,9 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
-from anvil_site.configuration.options import OPTIONS
+from anvil_site.configuration.options import OPTIONS, Options
 
 _FORMER_NAMES_VARIABLE = "ANVIL_INTERNAL_FORMER_REGIONS"
+_FIRST_NAME_VARIABLE = "ANVIL_INTERNAL_FIRST_REGION"
 
 
 def region_variables(name: str) -> dict[str, str]:
@@ -16,8 +17,14 @@ def region_variables(name: str) -> dict[str, str]:
     return dict.fromkeys(option.names, "") | {"REGION": name}
 
 
-def export_region(name: str, former_names: Sequence[str]) -> None:
-    os.environ.update(region_variables(name) | {_FORMER_NAMES_VARIABLE: ",".join(former_names)})
+def export_region(name: str, former_names: Sequence[str], first_name: str) -> None:
+    earlier = {_FORMER_NAMES_VARIABLE: ",".join(former_names), _FIRST_NAME_VARIABLE: first_name}
+    os.environ.update(region_variables(name) | earlier)
+
+
+def first_region_name(options: Options) -> str:
+    """Return the name with which the regional database began. A renaming does not change it."""
+    return os.environ.get(_FIRST_NAME_VARIABLE) or options.region
 
 
 def former_region_names() -> tuple[str, ...]:

@@ -126,7 +126,7 @@ def inherit_node_options(command: str, environ: Mapping[str, str]) -> InheritedO
     given = option_sources(environ)
     for variable in SHARED_OPTIONS.keys() & recorded.values.keys():
         text = recorded.values[variable]
-        if variable == "REGION" and variable in given and _is_former_region(command, options, recorded):
+        if variable == "REGION" and variable in given and options.region in recorded.former_regions:
             inherited.variables |= region_variables(text)
         elif variable not in given and variable in recorded.sources:
             inherited.variables[variable] = text
@@ -140,11 +140,6 @@ def inherit_node_options(command: str, environ: Mapping[str, str]) -> InheritedO
     if problems:
         raise InvalidOptions(sorted(problems))
     return inherited
-
-
-def _is_former_region(command: str, options: Options, recorded: RecordedOptions) -> bool:
-    """A recovery is given the name that the region had in the snapshot."""
-    return options.region in recorded.former_regions and command != "recover"
 
 
 def _depends(command: str, variable: str) -> bool:

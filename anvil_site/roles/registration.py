@@ -47,9 +47,12 @@ class Registration(NamedTuple):
     lost_paths: list[str]
 
 
-def register_node(options: Options, storage: NodeStorage, ports: NodePorts, *, accept_loss: bool) -> Registration:
+def register_node(
+    options: Options, storage: NodeStorage, ports: NodePorts, *, accept_loss: bool, is_resuming: bool
+) -> Registration:
+    """Register a node that starts, or that `is_resuming` after a pause and has applied its options before."""
     layout, node_id = storage.layout, storage.identity.node_id
-    root_hash = provisioning.hash_root_password(options) if storage.is_first_start else None
+    root_hash = provisioning.hash_root_password(options) if storage.is_first_start and not is_resuming else None
     options = _open_databases(options, storage, accept_loss=accept_loss)
     region_check.refuse_deleted_region(options, node_id)
     origin = AuditOrigin(f"node:{node_id}")
@@ -69,8 +72,9 @@ def register_node(options: Options, storage: NodeStorage, ports: NodePorts, *, a
         cell=options.cell or "",
         cluster_addresses=ports.cluster_addresses,
     )
-    provisioning.apply_options(options, layout, origin, root_hash)
-    apply_at_start(options, origin)
+    if not is_resuming:
+        provisioning.apply_options(options, layout, origin, root_hash)
+        apply_at_start(options, origin)
     if accept_loss:
         accept_older_database(options, records)
     lost_paths = provisioning.record_faults(node_id, records, options.region)
@@ -93,6 +97,7 @@ def _open_databases(options: Options, storage: NodeStorage, *, accept_loss: bool
     prepare_databases(options, storage, accept_loss=accept_loss)
     if (named := follow_region_name(options, storage.identity.node_id)).region != options.region:
         prepare_databases(named, storage, accept_loss=accept_loss)
+        LINK.secure_reads()  # The node must never meet a copy with another name.
     return named
 
 

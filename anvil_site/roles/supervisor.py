@@ -240,32 +240,38 @@ class Supervisor:
         """Open the storage with these arguments and register the node. Return None if the storage fails meanwhile."""
         wait_for_server_keys(self._options)  # After a storage failure, the options have been loaded again.
         storage = self._open_storage(failure, record)
-        accept_loss = self._accept_loss and failure is None
-        return storage.when_available(lambda: self._register(storage, accept_loss=accept_loss), self._pause)
+        return self._register(storage, accept_loss=self._accept_loss and failure is None, is_resuming=False)
 
     def _register_again(self) -> RunningNode | None:
-        """Replace the children while the storage stays open. Return None after a stop signal or a storage failure."""
+        """Replace the children while the storage stays open. Return None if the storage fails meanwhile."""
         storage = self._storage
         assert storage is not None
         logger.info("Pausing, because the region is being renamed")
         children = self._children
-        if self._end_children(self._drain_seconds):
-            return None
+        is_stopped = self._end_children(self._drain_seconds, is_patient=True)
+        self._starting = True
+        if is_stopped or self._wait(0).intersection(_STOP_SIGNALS):
+            raise _StopRequested
         for child in children:
             self._remove_gauges(child.last_pid)
-        self._starting = True
-        return storage.when_available(lambda: self._register(storage, accept_loss=False), self._pause)
+        return self._register(storage, accept_loss=False, is_resuming=True)
 
     def _pause(self, seconds: float) -> bool:
         self._wait(seconds)
         return self._failure is None
 
-    def _register(self, storage: NodeStorage, *, accept_loss: bool) -> RunningNode:
+    def _register(self, storage: NodeStorage, *, accept_loss: bool, is_resuming: bool) -> RunningNode | None:
         api, admin = self._listening[:2]
         told = tuple(str(address) for address in self._cluster.told) if self._cluster else ()
-        ports = NodePorts(api, admin, self._certificate, told, self._make_socket_dir(storage.layout))
-        self._options, node, self._lost_paths = register_node(self._options, storage, ports, accept_loss=accept_loss)
-        return node
+
+        def register() -> RunningNode:
+            ports = NodePorts(api, admin, self._certificate, told, self._make_socket_dir(storage.layout))
+            self._options, node, self._lost_paths = register_node(
+                self._options, storage, ports, accept_loss=accept_loss, is_resuming=is_resuming
+            )
+            return node
+
+        return storage.when_available(register, self._pause)
 
     def _open_storage(self, failure: StorageFailure | None, record: NodeRecord | None) -> NodeStorage:
         """Open the stores and the embedded database, and prepare the primary store for the children."""
@@ -474,14 +480,17 @@ class Supervisor:
         self._options = load_options(os.environ)
         return record
 
-    def _end_children(self, timeout_seconds: float) -> bool:
-        """Stop the children, by force after the deadline or a stop signal. Return whether such a signal came."""
+    def _end_children(self, timeout_seconds: float, *, is_patient: bool = False) -> bool:
+        """Stop the children, by force after the deadline or a stop signal. Return whether such a signal came.
+
+        If the caller `is_patient`, the signal does not shorten their time.
+        """
         for child in self._children:
             child.send(signal.SIGTERM)
         deadline, is_interrupted = time.monotonic() + timeout_seconds, False
         while any(child.pid is not None and child.exited() is None for child in self._children):
-            is_interrupted = bool(self._wait(min(1.0, deadline - time.monotonic())).intersection(_STOP_SIGNALS))
-            if is_interrupted or time.monotonic() >= deadline:
+            is_interrupted |= bool(self._wait(min(1.0, deadline - time.monotonic())).intersection(_STOP_SIGNALS))
+            if (is_interrupted and not is_patient) or time.monotonic() >= deadline:
                 for child in self._children:
                     child.kill(_ABANDON_SECONDS)
         for child in self._children:

@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import timedelta
 from typing import Final
+from uuid import UUID
 
 from django.db import transaction
-from django.db.models import F, QuerySet, TextField, Value
+from django.db.models import Q, QuerySet, TextField, Value
 from django.db.models.functions import Concat, Now
 
 from control.models import (
@@ -20,7 +21,6 @@ from control.models import (
     BucketDocument,
     Credential,
     EncryptionKey,
-    FormerRegion,
     IamInlinePolicy,
     IamPolicyVersion,
     IamRole,
@@ -34,13 +34,13 @@ from control.naming import first_names, validate_region_name
 from control.services import audit
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
-from control.services.topology import regions
+from control.services.topology import former_regions, regions
 from control.services.topology.node_names import name_of
 from control.services.topology.node_versions import exclude_last_release
-from dataplane.access.policy.region_names import tells_apart
+from dataplane.access.policy.region_names import loses_region, tells_apart
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import AlreadyExists, Conflict
-from dataplane.metadata.models import VectorBucketRow
+from dataplane.metadata.models import RegionLabelRow, VectorBucketRow
 
 _NAMED_BY_TEXT: Final = (AppliedFile, BackupFolder, PendingRewrite, RegionCopy)
 
@@ -50,7 +50,7 @@ def begin(name: str, new_name: str, running: frozenset[str], limit: timedelta) -
     with transaction.atomic():
         region = Region.objects.select_for_update(no_key=True).get(name=name)
         _check(region, new_name)
-        if old := exclude_last_release(name):
+        if old := [node for each in Region.objects.all() for node in exclude_last_release(each.name)]:
             raise Conflict(f"Upgrade these nodes of version 0.4 first: {', '.join(old)}.")
         if stopped := [name_of(node) for node in _nodes(region) if node.node_id not in running]:
             raise Conflict(f"Every node must confirm the new name. Start or remove these: {first_names(stopped)}.")
@@ -59,19 +59,43 @@ def begin(name: str, new_name: str, running: frozenset[str], limit: timedelta) -
         Region.objects.filter(pk=region.pk).update(renaming_until=Now() + limit, paused_nodes=[])
 
 
-def is_requested(name: str) -> bool:
-    """Return whether the region's nodes should pause. A request whose command has died is withdrawn."""
-    if not Region.objects.filter(name=name, renaming_until__isnull=False).exists():
-        return False
-    Region.objects.filter(name=name, renaming_until__lte=Now()).update(renaming_until=None, paused_nodes=[])
-    return _renaming(name).exists()
+def must_pause(node_id: str, name: str) -> bool:
+    """Return whether a node that knows its region by `name` must register again.
+
+    That is also the case if the global database has been recovered to a time before a renaming.
+    """
+    return Region.objects.filter(~Q(name=name) | Q(renaming_until__isnull=False), nodes__node_id=node_id).exists()
 
 
 def confirm_pause(name: str, node_id: str) -> None:
+    """Record that the node has paused, or withdraw a request whose command has died."""
     with transaction.atomic():
+        Region.objects.filter(name=name, renaming_until__lte=Now()).update(renaming_until=None, paused_nodes=[])
         for region in _renaming(name).select_for_update(no_key=True).exclude(paused_nodes__contains=[node_id]):
             region.paused_nodes.append(node_id)
             region.save(update_fields=["paused_nodes"])
+
+
+def find_own(name: str, database_id: UUID | None) -> Region | None:
+    """Return the region that a node with this REGION and regional database belongs to, if there is one yet."""
+    if (region := regions.find(name)) is None and database_id and RegionLabelRow.objects.filter(name=name).exists():
+        return Region.objects.filter(database_id=database_id).first()  # The global database has lost a renaming.
+    return region
+
+
+def relabel(region: Region, database_id: UUID | None) -> str:
+    """Give the regional database the region's present name. Return the name with which that database began."""
+    label = RegionLabelRow.objects.first()
+    if label is None:
+        return region.name
+    is_own = label.name in region.former_names or (database_id is not None and region.database_id == database_id)
+    if is_own and label.name != region.name:
+        if regions.find(label.name) is None:  # Other nodes and clients may have the name that was lost.
+            region.former_names.append(label.name)
+            region.save(update_fields=["former_names"])
+        label.name, label.first_name = region.name, label.first_name or label.name
+        label.save()
+    return label.first_name or region.name
 
 
 def finish(name: str, new_name: str, *, origin: AuditOrigin) -> list[str]:
@@ -101,6 +125,13 @@ def cancel(name: str) -> None:
     Region.objects.filter(name=name).update(renaming_until=None, paused_nodes=[])
 
 
+def outdated_vector_policies(name: str) -> list[str]:
+    """Return the vector buckets whose policies have only a former name of the region, as after a restore."""
+    former_names = Region.objects.get(name=name).former_names
+    rows = VectorBucketRow.objects.exclude(policy=None).iterator(100) if former_names else ()
+    return [row.name for row in rows if loses_region(row.policy or "{}", former_names, name)]
+
+
 def _renaming(name: str) -> QuerySet[Region]:
     return Region.objects.filter(name=name, renaming_until__gt=Now())
 
@@ -113,7 +144,7 @@ def _check(region: Region, new_name: str) -> None:
     validate_region_name(new_name)
     if (holder := regions.find(new_name)) not in (None, region):
         raise AlreadyExists("region", str(holder))
-    if FormerRegion.objects.filter(name=new_name).exists():
+    if former_regions.named(new_name).exists():
         raise Conflict(f"The name {new_name!r} belongs to a deleted region, which may be reinstated. Choose another.")
     if found := [label for label, text in _policies() if tells_apart(text, region.name, new_name)]:
         raise Conflict(
@@ -124,11 +155,10 @@ def _check(region: Region, new_name: str) -> None:
 
 def _policies() -> Iterator[tuple[str, str]]:
     """Yield a description and the text of each stored policy that the region evaluates."""
-    default_versions = IamPolicyVersion.objects.filter(number=F("policy__default_version"))
     inline = IamInlinePolicy.objects
     for kind, rows, tenant, name, text in (
         ("bucket", BucketDocument.objects.filter(kind=DocumentKind.POLICY), "bucket__tenant", "bucket__name", "text"),
-        ("policy", default_versions, "policy__tenant", "policy__name", "text"),
+        ("a version of the policy", IamPolicyVersion.objects.all(), "policy__tenant", "policy__name", "text"),
         ("app", inline.exclude(app=None), "app__tenant", "app__name", "text"),
         ("group", inline.exclude(group=None), "group__tenant", "group__name", "text"),
         ("role", inline.exclude(role=None), "role__tenant", "role__name", "text"),

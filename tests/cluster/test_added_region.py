@@ -167,6 +167,15 @@ def test_a_region_that_was_given_up_is_shut_out_until_it_is_reinstated(regions: 
 
 
 @pytest.mark.long
+def test_the_drives_of_an_added_region_are_exported(regions: list[Site], tmp_path: Path) -> None:
+    home, europe, _ = regions
+    europe.stop()
+    home.stop()
+    europe.anvil("export", *map(str, europe.stores), str(tmp_path / "export"))
+    assert (tmp_path / "export" / "photos" / "cat").read_bytes() == BODY
+
+
+@pytest.mark.long
 def test_new_machines_take_a_lost_region_and_restore_its_backup(regions: list[Site], tmp_path: Path) -> None:
     home, europe, successor = regions
     (place := tmp_path / "backups").mkdir()

@@ -100,7 +100,9 @@ def test_options_backups_and_snapshots_outlive_the_name(machines: list[Site], tm
     wait_until(lambda: newest_region() == "frankfurt", "there is a new snapshot", READY_SECONDS)
     node.stop()
     shutil.rmtree(find_layout(node.stores).postgres)
-    node.run("recover")  # The object may have been restored after the snapshot.
+    assert "Set REGION=frankfurt" in node.refusal("recover")
+    node.environment["REGION"] = "frankfurt"
+    assert node.run("recover").returncode in (0, 4)  # The object may have been restored after the snapshot.
     node.serve()
     assert node.app(credentials).raw("HEAD", "/photos").headers["x-amz-bucket-region"] == "frankfurt"
     node.anvil(*RENAME, "frankfurt", "--to", "us-east-1")
@@ -119,7 +121,7 @@ def test_a_cluster_and_an_added_region_are_renamed(machines: list[Site], tmp_pat
     (place := tmp_path / "backups").mkdir()
     europe.anvil("backup", "create", str(place))
     assert "ask a node of 'europe'" in first.refusal(*RENAME, "europe", "--to", "paris")
-    assert "already exists" in first.refusal(*RENAME, "us-east-1", "--to", "europe")
+    assert "exists already" in first.refusal(*RENAME, "us-east-1", "--to", "europe")
 
     first.anvil(*RENAME, "us-east-1", "--to", "america")
     europe.anvil(*RENAME, "europe", "--to", "paris")
@@ -142,3 +144,29 @@ def test_a_cluster_and_an_added_region_are_renamed(machines: list[Site], tmp_pat
     successor.serve()
     successor.anvil("backup", "restore", str(place))
     assert_served(successor, credentials, "paris")
+
+
+@pytest.mark.long
+@pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed")
+def test_a_region_follows_a_global_database_from_before_its_renaming(machines: list[Site], tmp_path: Path) -> None:
+    home, europe, successor, _ = machines
+    home.serve("cluster", "init")
+    europe.add_region(home, "europe")
+    credentials, key = home.credentials, find_layout(home.stores).secret_encryption_key.read_text().strip()
+    fill(europe, credentials)
+    (place := tmp_path / "backups").mkdir()
+    home.anvil("backup", "create", str(place))
+    europe.anvil(*RENAME, "europe", "--to", "paris")
+    home.stop()
+    europe.stop()
+
+    successor.environment["ANVIL_SECRET_ENCRYPTION_KEY"] = key
+    successor.serve("cluster", "init")
+    successor.anvil("backup", "restore", str(place))
+    europe.environment["REGION"] = "paris"
+    token = successor.anvil("cluster", "token", "--region", "asia")
+    assert "these stores belong to 'paris'" in europe.refusal("cluster", "init", token, *europe.flags)
+    europe.add_region(successor, "europe")
+    assert_served(europe, credentials | {"AWS_REGION": "paris"}, "europe")
+    europe.anvil(*RENAME, "europe", "--to", "paris")
+    assert_served(europe, credentials, "paris")

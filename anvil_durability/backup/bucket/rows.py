@@ -29,6 +29,7 @@ from control.services.buckets import unclaimed_buckets
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.names import reuse
 from control.services.origin import AuditOrigin
+from dataplane.access.policy.region_names import loses_region
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import TooManyBuckets
 from dataplane.metadata.database.tables import BUCKET_STATE
@@ -152,6 +153,13 @@ def _recreate_bucket(
     options: DurabilityOptions, saved: SavedBucket, tenant: Tenant, origin: AuditOrigin, report: Callable[[str], None]
 ) -> Bucket:
     name = saved.row["name"] or ""
+    region = Region.objects.get(name=options.region)
+    policies = [row["text"] or "{}" for row in saved.documents if row["kind"] == DocumentKind.POLICY]
+    if any(loses_region(text, region.former_names, region.name) for text in policies):
+        raise BackupFailed(
+            f"The policy of the bucket {name!r} has only a former name of the region {region.name!r}, so it would "
+            "decide differently. Create a bucket with a corrected policy, and name it with --into."
+        )
     keeps_destinations = saved.is_own_backup and tenant.created_at == _created(saved.tenant)
     with transaction.atomic(), open_connection(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:
         limit = Tenant.objects.select_for_update(no_key=True).get(pk=tenant.pk).bucket_limit
@@ -159,7 +167,7 @@ def _recreate_bucket(
             raise TooManyBuckets(limit)
         control: Connection = connections[GLOBAL_ALIAS].connection
         number = _choose_bucket_id(control, regional, saved)
-        changed = {"id": number, "tenant_id": tenant.pk, "region_id": Region.objects.get(name=options.region).pk}
+        changed = {"id": number, "tenant_id": tenant.pk, "region_id": region.pk}
         try:
             _insert(control, BUCKET, {**saved.row, **changed, "state": BucketPhase.READY.value})
         except UniqueViolation as error:

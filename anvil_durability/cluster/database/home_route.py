@@ -22,9 +22,9 @@ _REFRESH_SECONDS = 60.0
 
 def open_home_router(layout: StorageLayout, directory: Path, tls: TlsContexts) -> Router:
     """Listen in `directory`. Raises OSError or `StorageError`."""
-    hosts = HomeRecord.load(layout).hosts
-    router = Router(tls, directory, 0, is_distant=True)
-    router.configure(hosts, {})
+    record = HomeRecord.load(layout)
+    router = Router(tls, directory, record.generation, is_distant=True)
+    router.configure(record.hosts, {})
     return router
 
 
@@ -36,7 +36,7 @@ class HomeRoute:
         self._tls = TlsContexts(HomeFiles(layout))
         self._router = open_home_router(layout, directory, self._tls)
         self._followed: object = None
-        """The home's certificates and database nodes at the last refresh that has succeeded."""
+        """The home's certificates, database nodes and generations at the last refresh that has succeeded."""
         self._asked_at, self._problem = float("-inf"), ""
         PeriodicThread(
             "home-route",
@@ -49,13 +49,13 @@ class HomeRoute:
 
     def _round(self) -> RunOutcome:
         reports = self._router.reports
-        seen = {(member, report.tls_digest, report.hosts) for member, report in reports.items()}
+        seen = {(member, report.tls_digest, report.hosts, report.generation) for member, report in reports.items()}
         is_settled = self._router.primary is not None and seen == self._followed
         if time.monotonic() - self._asked_at < (_REFRESH_SECONDS if is_settled else _RETRY_SECONDS):
             return RunOutcome.SKIPPED
         self._asked_at = time.monotonic()
         try:
-            refresh_home(self._layout)
+            refresh_home(self._layout, self._router.generation)
             self._tls.reload()
             self._router.configure(HomeRecord.load(self._layout).hosts, {})
         except (ClusterError, StorageError, OSError) as error:

@@ -2043,7 +2043,8 @@ INSERT INTO public.django_migrations VALUES
 	(157, 'metadata', '0065_convert_text_indexes', now()),
 	(158, 'metadata', '0066_split_change_keys', now()),
 	(159, 'metadata', '0067_global_copy', now()),
-	(160, 'sessions', '0001_initial', now());
+	(160, 'metadata', '0068_first_region_name', now()),
+	(161, 'sessions', '0001_initial', now());
 SELECT pg_catalog.setval('public.auth_group_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_group_permissions_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_permission_id_seq', 396, true);
@@ -2094,7 +2095,7 @@ SELECT pg_catalog.setval('public.control_unidentifiedrevocation_id_seq', 1, fals
 SELECT pg_catalog.setval('public.control_webhook_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_admin_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_content_type_id_seq', 109, true);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 160, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 161, true);
 ALTER TABLE ONLY public.control_app
     ADD CONSTRAINT app_tenant_name_unique UNIQUE (tenant_id, name);
 ALTER TABLE ONLY public.control_appliedfile

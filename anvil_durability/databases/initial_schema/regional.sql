@@ -1312,7 +1312,8 @@ CREATE TABLE public.put_token (
 );
 CREATE TABLE public.region_label (
     id smallint NOT NULL,
-    name text NOT NULL
+    name text NOT NULL,
+    first_name text DEFAULT ''::text NOT NULL
 );
 CREATE TABLE public.rename_token (
     bucket_id bigint NOT NULL,
@@ -1660,12 +1661,13 @@ INSERT INTO public.django_migrations VALUES
 	(64, 'metadata', '0064_plain_content', now()),
 	(65, 'metadata', '0065_convert_text_indexes', now()),
 	(66, 'metadata', '0066_split_change_keys', now()),
-	(67, 'metadata', '0067_global_copy', now());
+	(67, 'metadata', '0067_global_copy', now()),
+	(68, 'metadata', '0068_first_region_name', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 67, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 68, true);
 SELECT pg_catalog.setval('public.global_copy_change_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);

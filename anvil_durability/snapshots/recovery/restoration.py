@@ -120,6 +120,7 @@ class SnapshotRestore:
         if region_only:
             lines += global_comparison.describe_later_buckets(self._tables, self._region)
             lines += global_comparison.describe_missing_keys(self._tables, self._region, "recover this region")
+            lines += global_comparison.describe_outdated_policies(self._region)
         return lines
 
     def _load_global(self, token: str) -> None:

@@ -204,7 +204,11 @@ class Command(BackupCommand):
 
 def _describe_missing(options: Options, target: BackupTarget, manifest: Manifest, *, region_only: bool) -> list[str]:
     """Return a message for each restored bucket that the global database lacks, and for each key that it lacks."""
-    from anvil_durability.backup.global_comparison import describe_missing_keys, describe_unclaimed_buckets
+    from anvil_durability.backup.global_comparison import (
+        describe_missing_keys,
+        describe_outdated_policies,
+        describe_unclaimed_buckets,
+    )
     from anvil_durability.backup.rows.saved_tables import SavedTables
     from dataplane.crypto.envelope import Envelope
     from dataplane.crypto.keys import KeyRing
@@ -217,4 +221,5 @@ def _describe_missing(options: Options, target: BackupTarget, manifest: Manifest
     if region_only:
         tables = SavedTables(target, manifest, Envelope(KeyRing(*options.secret_keys)))
         lines += describe_missing_keys(tables, options.region, "restore this backup")
+        lines += describe_outdated_policies(options.region)
     return lines

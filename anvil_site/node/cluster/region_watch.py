@@ -34,10 +34,12 @@ class RegionWatch:
 
     async def run(self) -> None:
         seen: dict[str, datetime] = {}
+        must_pause = partial(region_renaming.must_pause, self._node.node_id, self._node.region)
         try:
-            await in_thread(get_deployment().regional.check_database)
-            if not LINK.is_cut_off and await in_thread(partial(region_renaming.is_requested, self._node.region)):
+            if await in_thread(must_pause) and not LINK.is_cut_off:
                 os.kill(self._node.pid, signal.SIGUSR1)
+                return
+            await in_thread(get_deployment().regional.check_database)
             found = await in_thread(region_status.last_seen)
             seen = {} if LINK.is_cut_off else found
         except Conflict as error:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 from collections.abc import Mapping
 
 from anvil_durability.cluster.enrollment import Candidate, Redemption, reconnect
@@ -34,10 +33,11 @@ def reconnect_if_new(survey: StorageSurvey, environ: Mapping[str, str], redempti
         return False
     complete = member_environment(environ)
     options = load_options(complete | secret_file_variables(layout, load_options(complete)))
-    if (recorded := read_recorded_options(layout)) is not None:  # The region may have been renamed.
-        options = dataclasses.replace(options, region=recorded.values["REGION"])
+    recorded = read_recorded_options(layout)
+    names = [*recorded.former_regions, recorded.values["REGION"]] if recorded else [options.region]
     # The node takes the home's secrets, except for those that the operator has set.
-    supplied = {name for name in COMPARED_VARIABLES if name != "REGION" and not is_option_set(name, environ)}
+    supplied = {name for name in COMPARED_VARIABLES if name == "REGION" or not is_option_set(name, environ)}
     digests = {name: digest for name, digest in option_digests(options).items() if name not in supplied}
-    reconnect(Candidate(layout, record.node, record.listen_host, option_digests=digests), redemption, redeemed)
+    candidate = Candidate(layout, record.node, record.listen_host, option_digests=digests)
+    reconnect(candidate, redemption, redeemed, names)
     return True

@@ -16,7 +16,7 @@ from django.db.models import BooleanField, ExpressionWrapper, Q, QuerySet
 from django.utils import timezone
 
 from control.deployment import get_deployment
-from control.models import ClusterMember, ClusterToken, MemberRole, Node, NodeState, Region
+from control.models import ClusterMember, ClusterToken, MemberRole, Node, NodeState
 from control.services import audit
 from control.services.origin import AuditOrigin
 from dataplane.errors import AccessDenied, InvalidArgument, NoSuchResource
@@ -167,11 +167,8 @@ def register_member(
     details: MemberDetails, node_id: str, database_members: Sequence[MemberDetails], *, origin: AuditOrigin
 ) -> None:
     """Record that a member's node has started. Raises `AccessDenied` if it was removed."""
-    cluster, region = get_deployment().cluster, get_deployment().regional.region
     with membership_lock():
-        member = ensure_member(cluster, details, database_members)
-        if cluster:  # The global database may have been recovered to a time before the region was added.
-            Region.objects.filter(name=region, cluster="").update(cluster=cluster)
+        member = ensure_member(get_deployment().cluster, details, database_members)
         if (member.node_id, member.public_key) != (node_id, details.public_key):
             member.node_id, member.public_key = node_id, details.public_key
             member.save(update_fields=["node_id", "public_key"])

@@ -12,11 +12,12 @@ from typing import Any, TypeVar
 from uuid import UUID
 
 from django.db import IntegrityError, transaction
-from django.db.models import Model, Q
+from django.db.models import Model, Q, QuerySet
 
 from control.models import AppliedFile, Cell, FormerRegion, Node, Region, Store
 from control.services import audit
 from control.services.origin import AuditOrigin
+from control.services.topology import regions
 from dataplane.errors import Conflict, NoSuchResource
 
 Row = TypeVar("Row", bound=Model)
@@ -25,6 +26,11 @@ Row = TypeVar("Row", bound=Model)
 def was_used(region: Region) -> bool:
     """Return whether a node has started in the region. A restore forgets nodes, and version 0.4 records no database."""
     return region.database_id is not None or region.nodes.exists()
+
+
+def named(name: str) -> QuerySet[FormerRegion]:
+    """Return the deleted regions that had this name, last or before."""
+    return FormerRegion.objects.filter(Q(name=name) | Q(rows__Region__0__former_names__contains=[name]))
 
 
 def remember(region: Region) -> None:
@@ -74,18 +80,20 @@ def require_present(name: str, database_id: UUID, node_id: str = "") -> None:
     is_its = Q(database_id=database_id)
     if not Node.objects.filter(node_id=node_id).exists():  # A restore can bring a record to a machine that it lists.
         is_its |= Q(node_ids__contains=[node_id])
-    for deleted_at in FormerRegion.objects.filter(is_its, name=name).values_list("deleted_at", flat=True):
+    for last_name, deleted_at in named(name).filter(is_its).values_list("name", "deleted_at"):
         raise Conflict(
-            f"The region {name!r} was deleted on {deleted_at:%Y-%m-%d}. To bring it back, check that its nodes' "
-            f"options are still right, and run `anvil admin regions reinstate --name {name}`. A new site needs empty "
-            "storage paths and an empty regional database."
+            f"The region {last_name!r} was deleted on {deleted_at:%Y-%m-%d}. To bring it back, check that its nodes' "
+            f"options are still right, and run `anvil admin regions reinstate --name {last_name}`. A new site needs "
+            "empty storage paths and an empty regional database."
         )
 
 
 def _insert_all(rows: Mapping[str, list[dict[str, Any]]]) -> Region:
     """Insert the rows under new IDs, because a restore may have given the old ones to others."""
     # The flag protects the encryption keys until a node of the region has counted its buckets.
-    region = _insert(Region, rows["Region"][0], has_unclaimed_buckets=True)
+    [saved] = rows["Region"]
+    free_names = [name for name in saved.get("former_names", ()) if regions.find(name) is None]
+    region = _insert(Region, saved, has_unclaimed_buckets=True, former_names=free_names)
     cells = {row["id"]: _insert(Cell, row, region_id=region.pk).pk for row in rows["Cell"]}
     nodes = {
         row["id"]: _insert(Node, row, region_id=region.pk, cell_id=cells.get(row["cell_id"])).pk for row in rows["Node"]

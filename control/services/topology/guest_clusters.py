@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
+from typing import NamedTuple
 
 from django.db import transaction
 from django.db.models import BooleanField, ExpressionWrapper, Q
@@ -23,6 +24,15 @@ from control.services.topology.cluster_members import MemberDetails
 from control.services.topology.node_versions import exclude_last_release
 from control.services.topology.region_database import REPORTED_WITHIN
 from dataplane.errors import AccessDenied, Conflict, InvalidArgument
+
+
+class Site(NamedTuple):
+    """A cluster that presents a region's token."""
+
+    cluster: str
+    database_members: Sequence[MemberDetails]
+    region_names: Sequence[str]
+    """The names that its region has had, or none if it is new."""
 
 
 def add_token(digest: str, expires_at: datetime, name: str, *, replaces_site: bool, origin: AuditOrigin) -> str:
@@ -46,10 +56,9 @@ def add_token(digest: str, expires_at: datetime, name: str, *, replaces_site: bo
     return ""
 
 
-def admit(
-    digest: str, cluster: str, details: MemberDetails, database_members: Sequence[MemberDetails], *, origin: AuditOrigin
-) -> tuple[ClusterMember, str]:
-    """Redeem a region's token for a member of `cluster`. Return it and the region's name, or raise `AccessDenied`."""
+def admit(digest: str, site: Site, details: MemberDetails, *, origin: AuditOrigin) -> tuple[ClusterMember, str]:
+    """Redeem a region's token for a member of the site. Return it and the region's name, or raise `AccessDenied`."""
+    cluster = site.cluster
     with cluster_members.membership_lock():
         known = ClusterMember.objects.filter(cluster=cluster, public_key=details.public_key).first()
         token = cluster_members.usable_token(digest, known)
@@ -60,9 +69,11 @@ def admit(
             )
         region = regions.find(token.region) or regions.create(token.region, origin=origin)
         if region.cluster != cluster:
+            if site.region_names and region.name not in site.region_names:
+                raise AccessDenied(_describe_mismatch(region, site.region_names[-1]))
             _require_vacancy(region, token, cluster)
             Region.objects.filter(pk=region.pk).update(cluster=cluster)
-        member = cluster_members.ensure_member(cluster, details, database_members)
+        member = cluster_members.ensure_member(cluster, details, site.database_members)
         if token.used_by is None:
             member.public_key, token.used_by = details.public_key, member
             member.save(update_fields=["public_key"])
@@ -77,9 +88,15 @@ def guests() -> tuple[list[ClusterMember], list[ClusterMember]]:
     if get_deployment().cluster:
         return [], []
     is_admitted = Q(removed_at=None, cluster__in=Region.objects.values("cluster"))
-    rows = ClusterMember.objects.exclude(cluster="").exclude(public_key="")
+    rows = ClusterMember.objects.exclude(cluster="")
     found = list(rows.annotate(is_admitted=ExpressionWrapper(is_admitted, BooleanField())))
     return [row for row in found if row.is_admitted], [row for row in found if not row.is_admitted]
+
+
+def admitted_clusters() -> list[str]:
+    """Return the clusters of the added regions. They also cover guests that a recovered database has forgotten."""
+    clusters = Region.objects.exclude(cluster="").order_by("cluster").values_list("cluster", flat=True)
+    return [] if get_deployment().cluster else list(clusters)
 
 
 def guest_with_key(public_key: str) -> ClusterMember | None:
@@ -107,9 +124,13 @@ def _describe_site(name: str) -> str:
     )
 
 
+def _describe_mismatch(region: Region, own_name: str) -> str:
+    return f"The token is for the region {region.name!r}, but these stores belong to {own_name!r}."
+
+
 def _require_vacancy(region: Region, token: ClusterToken, cluster: str) -> None:
     if (other := Region.objects.filter(cluster=cluster).first()) is not None:
-        raise AccessDenied(f"The token is for the region {region.name!r}, but these stores belong to {other.name!r}.")
+        raise AccessDenied(_describe_mismatch(region, other.name))
     if not _has_site(region):
         return
     if not token.replaces_site or is_home(region):

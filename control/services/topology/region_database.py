@@ -34,11 +34,6 @@ def require_region(region: str) -> None:
         raise Conflict(f"The regional database belongs to the region {owner!r}, but REGION is {region!r}. {_ADVICE}")
 
 
-def follow_renaming(region: Region) -> None:
-    """Give the regional database the region's present name, if it has a former one."""
-    RegionLabelRow.objects.filter(name__in=region.former_names).exclude(name=region.name).update(name=region.name)
-
-
 def require_current(region: str, database_id: UUID) -> None:
     """Raise `Conflict` if the region has been deleted or has moved to another database since this one was its own.
 
@@ -48,6 +43,8 @@ def require_current(region: str, database_id: UUID) -> None:
     if used == database_id:
         return
     former_regions.require_present(region, database_id)
+    for name in Region.objects.filter(database_id=database_id).values_list("name", flat=True):
+        raise Conflict(f"The region is now called {name!r}, and no longer {region!r}. Set REGION={name}.")
     if used is not None:
         raise Conflict(
             f"The region {region!r} uses another regional database than this one. Check REGIONAL_DATABASE_URL."

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from django.db import transaction
-from django.db.models import F, Max, Q
+from django.db.models import F, Max
 
 from control.models import Node, NodeState, Region
 from control.naming import validate_region_name
@@ -20,7 +20,7 @@ _MAX_URLS_PER_REGION = 4
 
 def find(name: str) -> Region | None:
     """Return the region that has this name, or had it."""
-    return Region.objects.filter(Q(name=name) | Q(former_names__contains=[name])).first()
+    return Region.objects.filter(name=name).first() or Region.objects.filter(former_names__contains=[name]).first()
 
 
 def ensure(name: str, *, origin: AuditOrigin) -> tuple[Region, bool]:

@@ -21,6 +21,8 @@ class RegionLabelRow(models.Model):
 
     id = models.SmallIntegerField(primary_key=True)
     name = models.TextField()
+    first_name = models.TextField(db_default="")
+    """The name with which this database began, if the region has been renamed since."""
 
     class Meta:
         db_table = "region_label"

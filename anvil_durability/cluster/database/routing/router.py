@@ -113,6 +113,11 @@ class Router:
         self._loop.close()
 
     @property
+    def generation(self) -> int:
+        """The oldest generation that is accepted. A distant router never goes back to an earlier one."""
+        return self._generation
+
+    @property
     def has_polled_all(self) -> bool:
         """Whether every watched member has responded or failed at least once."""
         return self._watched <= self._polled
@@ -217,6 +222,8 @@ class Router:
         primary, local = find_primary(self.reports, self._generation), self._local and self._local.node
         if self._is_distant and primary is not None and self.reports[primary].is_recovering:
             primary = None  # Its database may still be empty.
+        if self._is_distant and primary is not None:
+            self._generation = self.reports[primary].generation
         readers = [
             host for host, found in self.reports.items() if found.offers_reads and found.generation == self._generation
         ]

@@ -23,7 +23,7 @@ from anvil_durability.cluster.certificates import PeerIdentity, authority_names,
 from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.routing.relay import Barrier, Stream, relay
 from anvil_durability.cluster.membership import ClusterFiles, Member, TlsFiles
-from anvil_durability.cluster.revocations import Revocations
+from anvil_durability.cluster.revocations import Revocations, is_guest_name
 
 Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 Query = Callable[[], Iterator[object]]
@@ -34,6 +34,8 @@ TIMEOUT_SECONDS = 6.0
 CONNECTION_ERRORS = (OSError, EOFError, ValueError, RuntimeError)
 """uvloop raises RuntimeError for a write to a closed connection."""
 _GATE_POLL_SECONDS = 0.05
+_GUEST_MS = 20_000
+"""How long a guest may leave data unconfirmed. Keepalives pause meanwhile, so a cut would leave its locks in place."""
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 5), (socket.TCP_KEEPINTVL, 2), (socket.TCP_KEEPCNT, 3))
 
 
@@ -70,7 +72,7 @@ class TlsContexts:
     def admits(self, peer: PeerIdentity) -> bool:
         """Return whether a connection that has passed the handshake may continue. This does not touch a drive."""
         is_trusted = peer.issuer in self._authorities or peer.key in self._revocations.member_keys
-        return is_trusted and peer.name not in self._revocations.removed
+        return is_trusted and self._revocations.admits(peer.name)
 
     def guard(self, serve: Handler) -> Handler:
         """Wrap a server's handler, so that a connection is served only as long as its peer is admitted."""
@@ -78,6 +80,8 @@ class TlsContexts:
         async def guarded(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             try:
                 peer = self.check_peer(writer)
+                if is_guest_name(peer.name):
+                    writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _GUEST_MS)
             except CONNECTION_ERRORS:
                 writer.transport.abort()
                 return

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from anvil_site.configuration.options import Options
-from anvil_site.configuration.region_names import former_region_names
+from anvil_site.configuration.region_names import first_region_name
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.search.backend import PostgresSearchBackend, SearchBackend
 from dataplane.search.opensearch.client import OpenSearchClient
@@ -18,8 +18,8 @@ def open_search_backend(options: Options, pool: MetadataPool) -> Iterator[Search
     if options.opensearch_url is None:
         yield PostgresSearchBackend(pool)
         return
-    first_name, *_ = *former_region_names(), options.region  # Renaming the region leaves the index in place.
-    cluster = OpenSearchClient(options.opensearch_url, f"anvil-{first_name}", options.opensearch_credentials)
+    index = f"anvil-{first_region_name(options)}"
+    cluster = OpenSearchClient(options.opensearch_url, index, options.opensearch_credentials)
     try:
         yield OpenSearchBackend(pool, cluster)
     finally:
