@@ -43,7 +43,7 @@ class RegionalServices:
     check_database: Callable[[], None] = _no_database
     """A function that raises `Conflict` if the regional database is not, or no longer, that of the region."""
     former_names: tuple[str, ...] = ()
-    """The names that the region had before. Only the processes of a node know them."""
+    """The names that the region had before."""
 
     def require(self, region: str) -> None:
         if region != self.region:

@@ -17,6 +17,7 @@ from django.db import connections
 
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.region_names import former_region_names
 from control.deployment import get_deployment
 from control.directory.lookups import DjangoDirectory
 from control.directory.orm_threads import OrmThreadPool
@@ -136,6 +137,7 @@ class SettingsGateway:
         self._actor = actor
         self._access_logs = _AccessLogs(round(options.access_log_roll_seconds))
         self._settings = GatewaySettings(
+            former_regions=former_region_names(),
             region=options.region,
             accountless_tenant=options.accountless_tenant,
             encrypts_at_rest=options.encrypt_at_rest,

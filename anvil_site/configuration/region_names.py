@@ -17,9 +17,12 @@ def region_variables(name: str) -> dict[str, str]:
     return dict.fromkeys(option.names, "") | {"REGION": name}
 
 
+def former_name_variables(former_names: Sequence[str]) -> dict[str, str]:
+    return {_FORMER_NAMES_VARIABLE: ",".join(former_names)} if former_names or former_region_names() else {}
+
+
 def export_region(name: str, former_names: Sequence[str], first_name: str) -> None:
-    earlier = {_FORMER_NAMES_VARIABLE: ",".join(former_names), _FIRST_NAME_VARIABLE: first_name}
-    os.environ.update(region_variables(name) | earlier)
+    os.environ.update(region_variables(name) | former_name_variables(former_names) | {_FIRST_NAME_VARIABLE: first_name})
 
 
 def first_region_name(options: Options) -> str:

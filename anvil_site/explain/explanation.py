@@ -13,7 +13,7 @@ from ipaddress import ip_address
 
 from asgiref.sync import async_to_sync
 
-from anvil_site.explain.simulated_request import S3Action, SimulatedRequest, s3_action
+from anvil_site.explain.simulated_request import S3Action, SimulatedRequest, gateway_settings, s3_action
 from anvil_site.explain.table_call import table_call
 from control.deployment import get_deployment_or_none
 from control.directory.identities import app_principal, credential_principal, load_apps, load_roles, role_principal
@@ -54,7 +54,6 @@ from s3gateway.authorization.relationships import PERMISSIONS, granting_objects,
 from s3gateway.http.client_address import origin_of
 from s3gateway.http.request import S3Request
 from s3gateway.operations.links import is_link
-from s3gateway.settings import GatewaySettings
 from s3gateway.tables.access import S3_EQUIVALENTS, catalog_arn, file_denial, grant_resource
 from s3gateway.vectors.call import SERVICE, read_vector_policy
 
@@ -85,7 +84,7 @@ def _explain_rules(query: AccessQuery, accountless: str, region: str) -> Explana
     if service == "s3":
         return _explain_s3(query, principal, sources, region)
     request = S3Request("POST", b"/", b"", {}, client_host=query.source_ip)
-    values = request_values(request, principal, GatewaySettings(region=region), time.time())
+    values = request_values(request, principal, gateway_settings(region), time.time())
     if service == "s3tables":
         return _explain_table(query, principal, sources, values, accountless=accountless, region=region)
     question = PolicyRequest(principal, True, (query.action,), query.resource, values)
@@ -130,7 +129,7 @@ def _explain_s3(query: AccessQuery, principal: Principal, sources: list[PolicySo
         origin_of(sent, ()),
         time.time(),
         known,
-        GatewaySettings(region=region),
+        gateway_settings(region),
         operation,
         (action.name,),
         bucket,

@@ -10,6 +10,7 @@ from urllib.parse import quote, urlencode
 
 from asgiref.sync import async_to_sync, sync_to_async
 
+from control.deployment import get_deployment_or_none
 from control.relations import checks
 from control.services.buckets import bucket_documents
 from dataplane.access import actions
@@ -43,6 +44,11 @@ _SECONDARY_ACTIONS: Final = {
     "s3:ReplicateDelete": actions.OBJECT_DELETE,
 }
 """Actions that are checked in addition to an operation's main action, and the grants that cover them."""
+
+
+def gateway_settings(region: str) -> GatewaySettings:
+    deployment = get_deployment_or_none()
+    return GatewaySettings(region, () if deployment is None else deployment.regional.former_names)
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +167,7 @@ class _UncachedSources:
     """The parts of the directory, the engine and the relationships that `Authorization` reads, without caches."""
 
     def __init__(self, bucket: BucketRecord | None, key: str, region: str) -> None:
-        self.settings = GatewaySettings(region=region)
+        self.settings = gateway_settings(region)
         self.directory = self.objects = self.permissions = self
         kinds = (DocumentKind.POLICY, DocumentKind.ACL, DocumentKind.PUBLIC_ACCESS_BLOCK, DocumentKind.OWNERSHIP)
         self.documents = {} if bucket is None else {kind: bucket_documents.get(bucket.id, kind) for kind in kinds}

@@ -25,7 +25,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, load_options, option_sources
 from anvil_site.configuration.options import OPTIONS, Options
-from anvil_site.configuration.region_names import former_region_names, region_variables
+from anvil_site.configuration.region_names import former_name_variables, former_region_names, region_variables
 from anvil_site.node.processes.environment import RETAINED_VARIABLE
 from anvil_site.node.processes.running_node import is_node_running
 from anvil_site.node.state.recorded_options import RecordedDatabase, RecordedOptions, read_recorded_options
@@ -124,6 +124,7 @@ def inherit_node_options(command: str, environ: Mapping[str, str]) -> InheritedO
             raise InvalidOptions(problems)
         return InheritedOptions()  # The URLs select another deployment, and this command needs no stores.
     given = option_sources(environ)
+    inherited.variables |= former_name_variables(recorded.former_regions)
     for variable in SHARED_OPTIONS.keys() & recorded.values.keys():
         text = recorded.values[variable]
         if variable == "REGION" and variable in given and options.region in recorded.former_regions:

@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 from typing import NamedTuple
 
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.region_names import former_region_names
 from anvil_site.node.engine import Engine
 from control.deployment import get_deployment
 from control.directory.lookups import DjangoDirectory
@@ -53,6 +54,7 @@ async def open_delegation(options: Options, engine: Engine, node_id: str) -> Asy
     permissions = DjangoPermissions()
     # A mandate holds the client's own address, so no proxy is involved here.
     settings = GatewaySettings(
+        former_regions=former_region_names(),
         region=options.region,
         accountless_tenant=options.accountless_tenant,
         proxy_tls_version=options.proxy_tls_version,

@@ -67,6 +67,7 @@ def region_row(region: RegionStatus) -> dict[str, Any]:
         "free_bytes": region.room.free_bytes,
         "versions": region.versions,
         "endpoints": region.endpoints,
+        "former_names": region.row.former_names,
         "created_at": region.row.created_at,
     }
 

@@ -12,6 +12,8 @@ from dataplane.errors import InvalidArgument, NoSuchBucket, NoSuchResource
 def get_region(name: str) -> Region:
     region = Region.objects.filter(name=name).first()
     if region is None:
+        for renamed in Region.objects.filter(former_names__contains=[name]):
+            raise InvalidArgument("region", name, f"that region is now called {renamed.name!r}.")
         raise NoSuchResource("region", name)
     return region
 

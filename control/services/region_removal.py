@@ -12,7 +12,7 @@ from django.db import transaction
 from django.utils.timezone import localtime
 
 from control.deployment import get_deployment
-from control.models import Cell, Node, Region, RegionCopy, Store
+from control.models import Cell, ClusterToken, Node, Region, RegionCopy, Store
 from control.naming import first_names
 from control.services import audit, region_status
 from control.services.buckets import bucket_phases, unclaimed_buckets
@@ -147,6 +147,7 @@ def _delete(status: RegionStatus, action: str, origin: AuditOrigin) -> None:
     for model in (Store, Node, Cell):
         model.objects.filter(region=row).delete()
     row.delete()
+    ClusterToken.objects.filter(region__in=[status.name, *row.former_names], used_by=None).delete()
     RegionCopy.objects.filter(region=status.name).delete()
     audit.record(origin, action, status.name, before=before)
     publish_invalidation(InvalidationKind.EVERYTHING, status.name)

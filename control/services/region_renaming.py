@@ -6,13 +6,13 @@ events. So the name changes only once every node has confirmed that it has ended
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from typing import Final
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Q, QuerySet, TextField, Value
+from django.db.models import QuerySet, TextField, Value
 from django.db.models.functions import Concat, Now
 
 from control.models import (
@@ -59,12 +59,13 @@ def begin(name: str, new_name: str, running: frozenset[str], limit: timedelta) -
         Region.objects.filter(pk=region.pk).update(renaming_until=Now() + limit, paused_nodes=[])
 
 
-def must_pause(node_id: str, name: str) -> bool:
-    """Return whether a node that knows its region by `name` must register again.
+def must_pause(node_id: str, name: str, former_names: Sequence[str]) -> bool:
+    """Return whether a node that knows its region by these names must register again.
 
-    That is also the case if the global database has been recovered to a time before a renaming.
+    That is also the case if a restore or a recovery of the global database has changed them.
     """
-    return Region.objects.filter(~Q(name=name) | Q(renaming_until__isnull=False), nodes__node_id=node_id).exists()
+    own = Region.objects.filter(nodes__node_id=node_id)
+    return own.exclude(name=name, former_names=list(former_names), renaming_until=None).exists()
 
 
 def confirm_pause(name: str, node_id: str) -> None:
@@ -148,8 +149,8 @@ def _check(region: Region, new_name: str) -> None:
         raise Conflict(f"The name {new_name!r} belongs to a deleted region, which may be reinstated. Choose another.")
     if found := [label for label, text in _policies() if tells_apart(text, region.name, new_name)]:
         raise Conflict(
-            f"These policies would change their meaning: {first_names(found)}. Wherever they name {region.name!r} in "
-            f"aws:RequestedRegion or an ARN, list {new_name!r} beside it, also in the files that you apply."
+            f"These policies would change their meaning: {first_names(found)}. Beside each ARN with {region.name!r}, "
+            f"list one with {new_name!r}, and replace ${{aws:RequestedRegion}}, also in the files that you apply."
         )
 
 

@@ -6811,6 +6811,8 @@ components:
           - 0.5.0
           endpoints:
           - http://10.0.0.7:50051
+          former_names:
+          - ''
           created_at: '2026-01-31T09:30:00Z'
         lost_stores: []
         database:
@@ -10016,6 +10018,11 @@ components:
           items:
             type: string
           readOnly: true
+        former_names:
+          type: array
+          items:
+            type: string
+          readOnly: true
         created_at:
           type: string
           format: date-time
@@ -10028,6 +10035,7 @@ components:
       - capacity_bytes
       - created_at
       - endpoints
+      - former_names
       - free_bytes
       - id
       - last_seen_at
@@ -10051,6 +10059,8 @@ components:
         - 0.5.0
         endpoints:
         - http://10.0.0.7:50051
+        former_names:
+        - ''
         created_at: '2026-01-31T09:30:00Z'
         id: 7
     RegionLossRequest:
@@ -10125,6 +10135,11 @@ components:
           items:
             type: string
           readOnly: true
+        former_names:
+          type: array
+          items:
+            type: string
+          readOnly: true
         created_at:
           type: string
           format: date-time
@@ -10134,6 +10149,7 @@ components:
       - capacity_bytes
       - created_at
       - endpoints
+      - former_names
       - free_bytes
       - last_seen_at
       - lost_stores
@@ -10156,6 +10172,8 @@ components:
         - 0.5.0
         endpoints:
         - http://10.0.0.7:50051
+        former_names:
+        - ''
         created_at: '2026-01-31T09:30:00Z'
     Remote:
       type: object

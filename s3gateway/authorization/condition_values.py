@@ -16,7 +16,7 @@ from dataplane.access.policy.catalog import (
     REQUEST_TAG,
     REQUEST_TAG_KEYS,
 )
-from dataplane.access.policy.patterns import UnresolvedCondition
+from dataplane.access.policy.patterns import Synonyms, UnresolvedCondition
 from dataplane.access.policy.principals import principal_arn, user_id
 from dataplane.contracts.buckets import BucketRecord, Retention
 from dataplane.contracts.identity import PrincipalKind
@@ -123,12 +123,18 @@ class ConditionValues:
                 secure = self.origin.secure
                 return UnresolvedCondition.UNKNOWN if secure is None else str(secure).lower()
             case "aws:requestedregion":
-                if self.bucket is not None:
-                    return self.bucket.region
-                return UnresolvedCondition.UNKNOWN if self.settings is None else self.settings.region
+                return self._region()
             case "aws:resourceaccount":
                 return self._caller_value("aws:principalaccount") if self.bucket is None else self.bucket.tenant_name
         return self._caller_value(key)
+
+    def _region(self) -> str | Synonyms | UnresolvedCondition:
+        if self.settings is None:
+            return UnresolvedCondition.UNKNOWN if self.bucket is None else self.bucket.region
+        region, former_names = self.settings.region, self.settings.former_regions
+        if self.bucket is not None and self.bucket.region != region:
+            return self.bucket.region
+        return Synonyms((region, *former_names)) if former_names else region
 
     def _caller_value(self, key: str) -> str | ConditionValue:
         principal = self.principal

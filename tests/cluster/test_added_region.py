@@ -111,7 +111,8 @@ def test_a_single_node_becomes_the_first_region_and_mistakes_are_explained(machi
     assert "anvil cluster init TOKEN" in europe.refusal("cluster", "join", token, *europe.flags)
     assert "adds a machine" in europe.refusal(*init, home.anvil("cluster", "token"))
     assert "has another REGION" in europe.refusal(*init, token, "--region=asia")
-    europe.serve("cluster", "init", token)
+    europe.serve("cluster", "init", token, "--cross-region=proxy")
+    assert read(europe, home.credentials) == BODY
     assert "as the region europe" in europe.log.read_text()
     assert "already been used" in spare.refusal("cluster", "init", token, *spare.flags)
     assert "already exists" in spare.refusal("cluster", "init", second, *spare.flags)
@@ -149,10 +150,38 @@ def test_keys_and_certificates_are_replaced_in_both_regions(regions: list[Site])
 
 
 @pytest.mark.long
+def test_the_server_key_is_rotated_in_the_order_of_the_manual(regions: list[Site]) -> None:
+    home, europe, _ = regions
+    old, new = find_layout(home.stores).secret_encryption_key.read_text().strip(), os.urandom(32).hex()
+    prefix = "ANVIL_SECRET_ENCRYPTION_"
+    rounds = (
+        {f"{prefix}KEY": old, f"{prefix}PREVIOUS_KEYS": f"2027:{new}"},
+        {f"{prefix}KEY": new, f"{prefix}KEY_ID": "2027", f"{prefix}PREVIOUS_KEYS": f"primary:{old}"},
+    )
+    for options in rounds:
+        for site in (home, europe):
+            site.stop()
+            site.environment |= options
+            site.serve()
+            await_link(europe, home.credentials, f"after-{os.urandom(4).hex()}")
+            key = site.app(home.credentials).client("iam").create_access_key()["AccessKey"]
+            in_europe = europe.app(home.credentials).with_key(key)
+            assert in_europe.s3().get_object(Bucket="photos", Key="cat")["Body"].read() == BODY
+            site.app(home.credentials).client("iam").delete_access_key(AccessKeyId=key["AccessKeyId"])
+
+    europe.stop()
+    home.stop()
+    europe.serve()
+    assert read(europe, home.credentials) == BODY
+
+
+@pytest.mark.long
 def test_a_region_that_was_given_up_is_shut_out_until_it_is_reinstated(regions: list[Site]) -> None:
     home, europe, _ = regions
     fall_silent(home, europe)
+    token = home.anvil("cluster", "token", "--region", "europe")
     home.anvil("admin", "regions", "delete", "--name", "europe", "--lost", "--yes")
+    assert "has been revoked" in regions[2].refusal("cluster", "init", token, *regions[2].flags)
     europe.start("serve", *europe.flags)
     assert europe.process is not None and europe.process.wait(READY_SECONDS) == 1
     assert "was deleted" in europe.log.read_text()

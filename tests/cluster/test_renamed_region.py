@@ -42,9 +42,12 @@ def assert_served(site: Site, credentials: dict[str, str], region: str) -> None:
     assert site.app(credentials).raw("HEAD", "/photos").headers["x-amz-bucket-region"] == region
 
 
-def denying_deletions_in(*regions: str) -> str:
-    condition = {"StringEquals": {"aws:RequestedRegion": list(regions)}}
-    return document(allow("s3:*"), {**allow("s3:DeleteObject"), "Effect": "Deny", "Condition": condition})
+def denying_deletions(*regions: str) -> str:
+    """Deny the deletion of objects in lab, and that of vector buckets in `regions`."""
+    objects = {"Action": "s3:DeleteObject", "Condition": {"StringEquals": {"aws:RequestedRegion": "lab"}}}
+    arns = [f"arn:aws:s3vectors:{region}:*:bucket/*" for region in regions]
+    denials = objects, {"Action": "s3vectors:DeleteVectorBucket", "Resource": arns}
+    return document(allow("s3:*"), *({"Effect": "Deny", "Resource": "*", **each} for each in denials))
 
 
 def test_a_node_keeps_its_clients_and_its_denials(machines: list[Site]) -> None:
@@ -56,11 +59,12 @@ def test_a_node_keeps_its_clients_and_its_denials(machines: list[Site]) -> None:
     app = node.app(credentials)
     iam = app.client("iam")
     iam.create_user(UserName="ann")
-    iam.put_user_policy(UserName="ann", PolicyName="careful", PolicyDocument=denying_deletions_in("lab"))
-    ann = app.with_key(iam.create_access_key(UserName="ann")["AccessKey"]).s3()
-    session = app.client("sts").get_federation_token(Name="visitor", Policy=denying_deletions_in("lab"))["Credentials"]
+    iam.put_user_policy(UserName="ann", PolicyName="careful", PolicyDocument=denying_deletions("lab"))
+    key = iam.create_access_key(UserName="ann")["AccessKey"]
+    ann = app.with_key(key).s3()
+    session = app.client("sts").get_federation_token(Name="visitor", Policy=denying_deletions("lab"))["Credentials"]
     assert "app default/ann" in node.refusal(*RENAME, "lab", "--to", "europe")
-    iam.put_user_policy(UserName="ann", PolicyName="careful", PolicyDocument=denying_deletions_in("lab", "europe"))
+    iam.put_user_policy(UserName="ann", PolicyName="careful", PolicyDocument=denying_deletions("lab", "europe"))
 
     node.anvil(*RENAME, "lab", "--to", "europe")
     assert_served(node, credentials, "europe")
@@ -70,6 +74,10 @@ def test_a_node_keeps_its_clients_and_its_denials(machines: list[Site]) -> None:
     with pytest.raises(ClientError, match="InvalidToken"):
         app.with_key(session).s3().delete_object(Bucket="photos", Key="cat")
     assert node.document(*RENAME, "lab", "--to", "europe") == {"name": "europe", "former_names": ["lab"]}
+    assert node.document("admin", "regions", "show", "--name", "europe")["former_names"] == ["lab"]
+    question = f"--client-id={key['AccessKeyId']}", "--action=s3:DeleteObject", "--resource=photos/cat"
+    assert "denie" in node.run("policy", "explain", *question).stdout.lower()
+    assert "now called 'europe'" in node.refusal("admin", "regions", "show", "--name", "lab")
 
 
 @pytest.mark.long
@@ -170,3 +178,20 @@ def test_a_region_follows_a_global_database_from_before_its_renaming(machines: l
     assert_served(europe, credentials | {"AWS_REGION": "paris"}, "europe")
     europe.anvil(*RENAME, "europe", "--to", "paris")
     assert_served(europe, credentials, "paris")
+
+
+@pytest.mark.long
+def test_a_restored_region_has_its_former_names_without_a_restart(machines: list[Site], tmp_path: Path) -> None:
+    node, successor, *_ = machines
+    node.environment["REGION"] = "lab"
+    node.serve()
+    credentials, key = node.credentials, find_layout(node.stores).secret_encryption_key.read_text().strip()
+    fill(node, credentials)
+    node.anvil(*RENAME, "lab", "--to", "europe")
+    (place := tmp_path / "backups").mkdir()
+    node.anvil("backup", "create", str(place))
+
+    successor.environment |= {"REGION": "europe", "ANVIL_SECRET_ENCRYPTION_KEY": key}
+    successor.serve()
+    successor.anvil("backup", "restore", str(place))
+    wait_until(lambda: successor.app(credentials).raw("GET", "/photos/cat").status == 200, "the old name is accepted")

@@ -41,11 +41,9 @@ class Command(ControlCommand):
         from control.services.topology import regions
 
         options = load_options(os.environ)
-        layout, region = find_layout(options.storage_paths), regions.find(given["name"]) or get_region(given["name"])
-        if region.name != given["to"]:
-            if region.name != given["name"]:
-                raise CommandError(f"That region is now called {region.name!r}.", returncode=EXIT_FAILURE)
-            get_deployment().regional.require(region.name)
+        layout, region = find_layout(options.storage_paths), regions.find(given["name"])
+        if region is None or region.name != given["to"]:
+            get_deployment().regional.require(get_region(given["name"]).name)
             seconds = _PAUSING_SECONDS + options.drain_notice_seconds + options.drain_seconds
             self._rename(layout, timedelta(seconds=seconds), given)
             _await_node(layout, given["to"])
@@ -62,6 +60,9 @@ class Command(ControlCommand):
             self.stderr.write("Waiting for the nodes to finish their requests.", style_func=str)
             while region_renaming.finish(name, new_name, origin=self.origin(given)):
                 time.sleep(_POLL_SECONDS)
+        except KeyboardInterrupt:
+            self.stderr.write("Interrupted. The nodes resume, and `anvil admin regions list` shows the name.")
+            raise
         finally:
             with contextlib.suppress(Error):  # The request then expires.
                 region_renaming.cancel(name)

@@ -10,6 +10,7 @@ from datetime import datetime
 from functools import partial
 
 from anvil_durability.databases.in_thread import in_thread
+from anvil_site.configuration.region_names import former_region_names
 from anvil_site.node.processes.running_node import RunningNode
 from control.deployment import get_deployment
 from control.global_copy.link import LINK
@@ -34,7 +35,7 @@ class RegionWatch:
 
     async def run(self) -> None:
         seen: dict[str, datetime] = {}
-        must_pause = partial(region_renaming.must_pause, self._node.node_id, self._node.region)
+        must_pause = partial(region_renaming.must_pause, self._node.node_id, self._node.region, former_region_names())
         try:
             if await in_thread(must_pause) and not LINK.is_cut_off:
                 os.kill(self._node.pid, signal.SIGUSR1)

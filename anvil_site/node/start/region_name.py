@@ -8,7 +8,7 @@ import time
 
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
-from anvil_site.configuration.region_names import export_region
+from anvil_site.configuration.region_names import export_region, former_region_names
 from control.global_copy.link import LINK
 from control.services import region_renaming
 from dataplane.errors import Conflict
@@ -31,7 +31,7 @@ def follow_region_name(options: Options, node_id: str) -> Options:
     if region is None:
         return options
     first_name = region_renaming.relabel(region, database_id)
-    if not region.former_names:
+    if not region.former_names and not former_region_names():
         return options
     export_region(region.name, region.former_names, first_name)
     if region.name != options.region:

@@ -37,6 +37,7 @@ class RegionStatusSerializer(serializers.Serializer[Any]):
     free_bytes = serializers.IntegerField(read_only=True)
     versions = serializers.ListField(read_only=True, child=serializers.CharField())
     endpoints = serializers.ListField(read_only=True, child=serializers.CharField())
+    former_names = serializers.ListField(read_only=True, child=serializers.CharField())
     created_at = serializers.DateTimeField(read_only=True)
 
 

@@ -251,11 +251,14 @@ def usable_token(digest: str, member: ClusterMember | None) -> ClusterToken:
     token = own_tokens().filter(digest=digest).first()
     if token is None:
         raise AccessDenied(f"The join token is not known to the cluster, or has been revoked. {_ADVICE}")
+    advice = f"Create a new one with `anvil cluster token --region {token.region}`." if token.region else _ADVICE
     if token.used_by is not None and token.used_by != member:
-        raise AccessDenied(f"The join token has already been used by the node {token.used_by.name}. {_ADVICE}")
+        if token.region:
+            advice = f"To add a machine to {token.region!r}, run `anvil cluster token` on one of its nodes."
+        raise AccessDenied(f"The join token has already been used by the node {token.used_by.name}. {advice}")
     if token.state == "expired":
         valid_until = _format_time(token.expires_at)
-        raise AccessDenied(f"The join token has expired: it was valid until {valid_until}. {_ADVICE}")
+        raise AccessDenied(f"The join token has expired: it was valid until {valid_until}. {advice}")
     return token
 
 

@@ -11,6 +11,7 @@ from django.db.models import Exists, Max, OuterRef, Q, Subquery
 from django.db.models.functions import Now
 from django.utils.timezone import localtime
 
+from control.deployment import get_deployment
 from control.global_copy.transfer import RENEWAL_INTERVAL, REPORT_TABLES, read_state
 from control.models import QueuedChange, Region, RegionCopy, Store
 from control.services.topology.nodes import LOST_AFTER_SECONDS
@@ -63,8 +64,9 @@ def unreached(own_region: str, last_id: int | None = None) -> list[UnreachedRegi
 def describe_cut() -> str:
     """Return the message for a region that works on its copy."""
     state = read_state()
+    advice = "the nodes and ports of the first region" if get_deployment().cluster else "GLOBAL_DATABASE_URL"
     since, until = (f"{localtime(each):%Y-%m-%d %H:%M %Z}" for each in (state.confirmed_at, state.expires_at))
     return (
         f"This region is cut off from the global database. It uses its copy of {since}, and stops serving at {until}. "
-        "Check GLOBAL_DATABASE_URL, that database and the link to it."
+        f"Check {advice}, that database and the link to it."
     )

@@ -16,7 +16,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Any, Final
 
 from dataplane.access.policy.catalog import actions_for_key, normalize_key
-from dataplane.access.policy.patterns import ConditionLookup, PolicyPattern, UnresolvedCondition
+from dataplane.access.policy.patterns import ConditionLookup, PolicyPattern, Synonyms, UnresolvedCondition
 from dataplane.errors import MalformedPolicy
 
 _UNPORTABLE_TIME: Final = re.compile(r"[Tt ]24|[.,]")
@@ -84,7 +84,8 @@ class PolicyCondition:
         outcomes = [
             any(kind.meets(expected, value, values) for expected in self.wanted) != kind.negated for value in found
         ]
-        every = self.quantifier is Quantifier.ALL or (kind.negated and self.quantifier is None)
+        quantifier = None if isinstance(found, Synonyms) else self.quantifier
+        every = quantifier is Quantifier.ALL or (kind.negated and quantifier is None)
         return all(outcomes) if every else any(outcomes)
 
 

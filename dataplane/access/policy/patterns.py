@@ -33,6 +33,12 @@ ConditionLookup = Callable[[str], tuple[str, ...] | UnresolvedCondition | None]
 """A function that returns a request's values for a normalized condition key, or None if the key is absent."""
 
 
+class Synonyms(tuple[str, ...]):
+    """The names of a single value, starting with the present one. A condition may use any of them."""
+
+    __slots__ = ()
+
+
 class Wildcard(enum.Enum):
     ANY = "*"
     ONE = "?"
@@ -45,7 +51,9 @@ class Variable:
 
     def value(self, values: ConditionLookup) -> str | None:
         found = values(self.key)
-        return found[0] if isinstance(found, tuple) and len(found) == 1 else self.default
+        if isinstance(found, tuple) and (len(found) == 1 or isinstance(found, Synonyms)):
+            return found[0]
+        return self.default
 
 
 Token = str | Wildcard | Variable

@@ -1,4 +1,7 @@
-"""Finds the policies whose meaning would change if a region got another name."""
+"""Finds the policies whose meaning would change if a region got another name.
+
+In conditions, `aws:RequestedRegion` matches the former names too. ARNs and variables have only the present one.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
 from typing import Final
 
-_KEY: Final = "aws:requestedregion"
+_VARIABLE: Final = "${aws:requestedregion"
 _REGIONAL_SERVICES: Final = ("kms", "s3tables", "s3vectors")
 """The services whose ARNs contain the name of a region."""
 _REGION_FIELD: Final = 3
@@ -16,7 +19,7 @@ _REGION_FIELD: Final = 3
 def tells_apart(policy: str, name: str, other_name: str) -> bool:
     """Return whether a valid policy may decide differently for a region under one name than under the other."""
     document = json.loads(policy)
-    has_variable = any("${" + _KEY in text.lower() for _, texts in _values(document) for text in texts)
+    has_variable = any(_VARIABLE in text.lower() for texts in _values(document) for text in texts)
     return has_variable or _mentions(document, name) != _mentions(document, other_name)
 
 
@@ -29,20 +32,18 @@ def loses_region(policy: str, former_names: Iterable[str], name: str) -> bool:
 def _mentions(document: object, region: str) -> set[tuple[object, ...]]:
     """Return the places that cover the region, each as the number of its list and the rest of its ARN."""
     found: set[tuple[object, ...]] = set()
-    for number, (key, texts) in enumerate(_values(document)):
+    for number, texts in enumerate(_values(document)):
         for text in texts:
             fields = text.split(":", _REGION_FIELD + 1)
-            if key.lower() == _KEY and fnmatchcase(region, text.lower()):
-                found.add((number,))
-            elif len(fields) > _REGION_FIELD and fnmatchcase(region, fields.pop(_REGION_FIELD)):
+            if len(fields) > _REGION_FIELD and fnmatchcase(region, fields.pop(_REGION_FIELD)):
                 found.update((number, each, *fields[3:]) for each in _REGIONAL_SERVICES if fnmatchcase(each, fields[2]))
     return found
 
 
-def _values(value: object, key: str = "") -> Iterator[tuple[str, list[str]]]:
-    """Yield each key of a document with its strings."""
+def _values(value: object) -> Iterator[list[str]]:
+    """Yield the strings of each key of a document."""
     items = value if isinstance(value, list) else [value]
-    yield key, [item for item in items if isinstance(item, str)]
+    yield [item for item in items if isinstance(item, str)]
     for item in items:
-        for name, inner in item.items() if isinstance(item, dict) else ():
-            yield from _values(inner, name)
+        for inner in item.values() if isinstance(item, dict) else ():
+            yield from _values(inner)

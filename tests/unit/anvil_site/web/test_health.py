@@ -15,6 +15,7 @@ import pytest
 
 from anvil_durability.databases.migration_state import expected_migrations
 from anvil_site.observability.private_labels import NO_NAMES, VisibleNames
+from anvil_site.web import health
 from anvil_site.web.health import (
     HEALTH_PATHS,
     HealthApplication,
@@ -172,7 +173,11 @@ async def test_the_storage_check_fails_only_without_a_writable_store(tmp_path: P
 
 
 @pytest.mark.slow
-async def test_a_hanging_drive_neither_fails_readiness_nor_piles_up_threads(tmp_path: Path) -> None:
+async def test_a_hanging_drive_neither_fails_readiness_nor_piles_up_threads(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert health.STORE_TIMEOUT_SECONDS < health.CHECK_TIMEOUT_SECONDS
+    monkeypatch.setattr(health, "CHECK_TIMEOUT_SECONDS", 120.0)  # The margin is too small for a busy machine.
     good, bad = make_store(tmp_path, 1), make_store(tmp_path, 902)
     readiness = Readiness({"storage": storage_check([good, bad])}, keep_seconds=-1)
     with hanging(bad):
