@@ -76,7 +76,7 @@ def test_a_node_keeps_its_clients_and_its_denials(machines: list[Site]) -> None:
     assert node.document(*RENAME, "lab", "--to", "europe") == {"name": "europe", "former_names": ["lab"]}
     assert node.document("admin", "regions", "show", "--name", "europe")["former_names"] == ["lab"]
     question = f"--client-id={key['AccessKeyId']}", "--action=s3:DeleteObject", "--resource=photos/cat"
-    assert "denie" in node.run("policy", "explain", *question).stdout.lower()
+    assert node.document("policy", "explain", *question)["allowed"] is False
     assert "now called 'europe'" in node.refusal("admin", "regions", "show", "--name", "lab")
 
 
