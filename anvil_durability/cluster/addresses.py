@@ -7,6 +7,7 @@ import ipaddress
 import re
 import socket
 from collections.abc import Sequence
+from urllib.parse import urlsplit
 
 from anvil_durability.cluster.membership import PORT_COUNT, ClusterError, Member
 from gossip.addresses import ClusterAddress, address_of
@@ -48,6 +49,14 @@ def is_loopback(address: str) -> bool:
 
 def cluster_address(host: str, port: int) -> ClusterAddress:
     return ClusterAddress("dns", host, port) if _ip_address(host) is None else address_of(host, port)
+
+
+def reachable_url(local_url: str, listen_host: str, address: str) -> str:
+    """Put the node's address into a URL that has a loopback address only because the port listens on all of them."""
+    parts = urlsplit(local_url)
+    if is_loopback(listen_host) or not is_loopback(parts.hostname or "") or parts.port is None:
+        return local_url
+    return parts._replace(netloc=format_endpoint((address, parts.port))).geturl()
 
 
 def format_endpoint(endpoint: Endpoint) -> str:

@@ -7,7 +7,7 @@ import json
 import logging
 import time
 from datetime import datetime
-from typing import Any
+from typing import Any, cast
 
 from django.db import Error, connection, connections
 
@@ -31,7 +31,7 @@ from anvil_durability.cluster.shared_values import JoinPolicy
 from anvil_durability.databases.change_token import global_snapshot
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from control.global_copy.link import LINK
-from control.global_copy.source import CutOff, Source, using
+from control.global_copy.source import CutOff
 from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members, guest_clusters
 from control.services.topology.cluster_members import MemberDetails
@@ -137,7 +137,7 @@ class MemberAgent:
 
     def _follow_database(self) -> dict[str, Any]:
         """Reconcile the files with the database, unless neither has changed. Return the description of the members."""
-        state = _current_snapshot(), self._file_versions(), DatabaseState.load(self._layout).hosts
+        state = _current_snapshot(), self._file_versions(), DatabaseState.load(self._layout).hosts, LINK.switches
         if state != self._settled:
             record = require_membership(self._layout)
             if record.is_guest and not cluster_members.own_members().filter(node_id=self._node_id).exists():
@@ -158,10 +158,9 @@ class MemberAgent:
 
     def _round(self) -> RunOutcome:
         try:
-            with using(Source.ORIGINAL):
-                members = self._follow_database()
+            members = self._follow_database()
         except CutOff:
-            members = {}  # The membership cannot change meanwhile.
+            members = self._members  # The region's copy can be read, and the reports wait for the link.
         except Error:
             members = None  # The database may have moved to nodes that only the other members know.
             connections.close_all()
@@ -221,6 +220,8 @@ class MemberAgent:
 
 def _current_snapshot() -> str:
     """Return the database's snapshot, with a new connection if a failover has ended that of the previous round."""
+    if cast("Any", connection).is_on_copy and not LINK.is_cut_off:
+        connection.close()
     if connection.connection is not None:
         with contextlib.suppress(Error):
             return global_snapshot()

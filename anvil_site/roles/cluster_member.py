@@ -6,14 +6,13 @@ import dataclasses
 import logging
 import time
 from collections.abc import Callable
-from urllib.parse import urlsplit
 
 import psycopg
 from django import db
 
 from anvil_durability.backup.rows.snapshot import open_connection
 from anvil_durability.backup.targets.base import BackupFailed
-from anvil_durability.cluster.addresses import is_loopback
+from anvil_durability.cluster.addresses import reachable_url
 from anvil_durability.cluster.agent import MemberAgent
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep
@@ -63,10 +62,7 @@ class ClusterMemberStorage(MemberStorage):
         return DatabaseState.load(self.layout).pending == PendingStep.RESET_MEMBERS
 
     def url_for_others(self, local_url: str, listen_host: str) -> str:
-        parts = urlsplit(local_url)
-        if is_loopback(listen_host) or not is_loopback(parts.hostname or "") or parts.port is None:
-            return local_url
-        return parts._replace(netloc=self.membership.node.endpoint(parts.port)).geturl()
+        return reachable_url(local_url, listen_host, self.membership.node.address)
 
     def when_available(self, register: Callable[[], RunningNode], wait: Callable[[float], bool]) -> RunningNode | None:
         if self._agent is None:
