@@ -280,15 +280,22 @@ class OrphanSweep:
         if candidates.unknown and progress.state.options.get(_HOLDING):
             progress.count("held", len(candidates.unknown))
         elif candidates.unknown:
-            blob_ids = list({shard.blob_id for shard in candidates.unknown})
-            barred = await self._rows.bar(blob_ids, keep_seconds=max(MIN_BARRED_SECONDS, self._rules.grace_seconds))
-            await self._unlink(progress, leaf, [shard.name for shard in candidates.unknown if shard.blob_id in barred])
+            await self._unlink(progress, leaf, await self._bar(candidates.unknown))
         await self._unlink(progress, leaf, [shard.name for shard in candidates.released])
         for shard, row in candidates.misplaced:
             if await self._is_good_elsewhere(shard, row) and await self._is_still_old(leaf, shard):
                 await self._unlink(progress, leaf, [shard.name])
             else:
                 progress.count("misplaced")
+
+    async def _bar(self, shards: Sequence[FoundShard]) -> list[str]:
+        """Return the names of the files whose blobs this sweep has barred, or that of another store just before."""
+        blob_ids = {shard.blob_id for shard in shards}
+        keep_seconds = max(MIN_BARRED_SECONDS, self._rules.grace_seconds)
+        barred = set(await self._rows.bar(list(blob_ids), keep_seconds=keep_seconds))
+        others = await self._rows.blobs(list(blob_ids - barred))
+        barred.update(blob_id for blob_id, row in others.items() if not row.refs and not row.blob.stores)
+        return [shard.name for shard in shards if shard.blob_id in barred]
 
     async def _is_good_elsewhere(self, shard: FoundShard, row: KnownBlob) -> bool:
         """Return whether the shard passes a full read on its assigned store, and the assignment is still unchanged."""

@@ -133,6 +133,22 @@ async def test_a_commit_that_wins_the_race_with_the_sweep_keeps_its_shards(
     assert len(await bench.engine.read_all(version)) == late.size
 
 
+async def test_a_file_is_removed_although_another_store_bars_its_blob_first(
+    bench: PassBench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await bench.orphan()
+    bench.clock.ahead_seconds = GRACE + 10
+    bar = bench.rows.bar
+
+    async def bar_second(blob_ids: list[UUID], *, keep_seconds: float) -> frozenset[UUID]:
+        await bar(blob_ids, keep_seconds=keep_seconds)
+        return await bar(blob_ids, keep_seconds=keep_seconds)
+
+    monkeypatch.setattr(bench.rows, "bar", bar_second)
+    await bench.orphan_sweep(1).run()
+    assert bench.files() == 5
+
+
 async def test_the_next_pass_finishes_an_interrupted_removal(bench: PassBench) -> None:
     blob = await bench.orphan()
     assert await bench.rows.bar([blob.id], keep_seconds=3600) == {blob.id}
