@@ -66,6 +66,7 @@ HARMLESS = {
     ("control.0064_minimum_version", "control_region"): "only the body of a function reads it",
     ("control.0064_minimum_version", "any"): "changes a row for each region and node",
     ("control.0068_former_regions", "control_node"): "adds a trigger, which reads no existing row",
+    ("control.0070_region_tokens", "control_clustermember"): "a row for each machine; old rows meet the new rule",
     ("metadata.0065_convert_text_indexes", "any"): "changes a row for each index",
     **{
         ("metadata.0066_split_change_keys", table): "only the bodies of functions use it"

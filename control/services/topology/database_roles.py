@@ -6,6 +6,7 @@ from collections.abc import Collection
 
 from django.db.models import QuerySet
 
+from control.deployment import get_deployment
 from control.models import ClusterMember, MemberRole, Node, NodeState
 from control.services import audit
 from control.services.origin import AuditOrigin
@@ -102,7 +103,7 @@ def readmit_with_node(node: Node, *, origin: AuditOrigin) -> None:
 def _members_of(node: Node) -> QuerySet[ClusterMember]:
     """Return the node's member, if any. Raises `InvalidArgument` if it is in the cluster of another region."""
     rows = ClusterMember.objects.filter(node_id=node.node_id)
-    if rows.exclude(pk__in=own_members()).exists():
+    if any(row.cluster != get_deployment().cluster for row in rows):
         raise InvalidArgument("node", node.node_id, f"it belongs to {node.region.name!r}. Ask a node of that region.")
     return rows
 
