@@ -16,7 +16,7 @@ from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.authority import AuthorityState, files_lock
 from anvil_durability.cluster.certificates import LIFETIME, key_fingerprint, load_key, remaining_validity
 from anvil_durability.cluster.database.state import DatabaseState, PendingStep
-from anvil_durability.cluster.issuer import Issuer, describe_members, record_certificate
+from anvil_durability.cluster.issuer import Issuer, describe_members, record_certificate, record_peers
 from anvil_durability.cluster.membership import (
     ClusterError,
     ClusterFiles,
@@ -144,6 +144,7 @@ class MemberAgent:
                 self._register()  # The home has been recovered, which forgets all members.
             self._members = describe_members(record.node.name)
             self._follow_certificates()
+            record_peers(self._layout)
             LINK.secure_reads()
             self._settled = state if self._update_secrets() else None
         return self._members

@@ -106,11 +106,12 @@ def create_cluster(
     authority = CertificateAuthority.create(files)
     cluster_id = cluster_id_of(certificate_fingerprint(authority.certificate))
     write_private(files.certificate, authority.issue(member, ensure_key(files.key).public_key()))
+    promotion = 0
     if isinstance(shared, Redemption):
         response = _add_region(candidate, shared, cluster_id, [member], [])
         write_private(files.joining, _ADD_REGION.encode())
         install_home(files.layout, response, [shared.token.id])
-        shared = dict(response["options"])
+        shared, promotion = dict(response["options"]), response["promotion"]
     save_shared_options(files.layout, {"CLUSTER_SECRET": secrets.token_hex(32), **shared})
     record = MembershipRecord(
         cluster_id=cluster_id,
@@ -121,6 +122,7 @@ def create_cluster(
         database_nodes=database_nodes,
         options=candidate.flags,
         is_guest=is_guest,
+        promotion=promotion,
     )
     tokens = [new_token(files, record) for _ in range(len(token_files) or database_nodes - 1)]
     earlier = json.loads(files.initial_tokens.read_bytes()) if files.initial_tokens.exists() else {}
@@ -145,12 +147,20 @@ def join_cluster(
 def reconnect(
     candidate: Candidate, redemption: Redemption, redeemed: Sequence[str], region_names: Sequence[str]
 ) -> None:
-    """Introduce a stopped guest to a home that does not know it, or that it cannot find, and take its secrets."""
+    """Introduce a stopped node to a home that does not know it, or that it cannot find, and take its secrets.
+
+    A node whose own cluster has a global database is admitted only by a region that has been promoted in its place.
+    """
     layout = candidate.layout
     record = require_membership(layout)
-    response = _add_region(candidate, redemption, record.cluster_id, record.database_members, region_names)
+    superseded = None if record.is_guest else record.promotion
+    response = _add_region(
+        candidate, redemption, record.cluster_id, record.database_members, region_names, superseded=superseded
+    )
     adopt_secrets(layout, response["options"])
     install_home(layout, response, [*redeemed, redemption.token.id])
+    promotion = max(record.promotion, response["promotion"])  # A restored home may have lost a promotion.
+    save_membership(layout, dataclasses.replace(record, is_guest=True, promotion=promotion))
 
 
 def _refuse_unfinished(files: ClusterFiles, *, resumed: str) -> None:
@@ -159,7 +169,13 @@ def _refuse_unfinished(files: ClusterFiles, *, resumed: str) -> None:
 
 
 def _add_region(
-    candidate: Candidate, redemption: Redemption, cluster_id: str, hosts: Sequence[Member], region_names: Sequence[str]
+    candidate: Candidate,
+    redemption: Redemption,
+    cluster_id: str,
+    hosts: Sequence[Member],
+    region_names: Sequence[str],
+    *,
+    superseded: int | None = None,
 ) -> Message:
     members = [dataclasses.asdict(host) for host in hosts]
     request = {
@@ -167,6 +183,7 @@ def _add_region(
         "cluster_id": cluster_id,
         "database_members": members,
         "region_names": region_names,
+        "superseded": superseded,
     }
     return _redeem(candidate, redemption, request)[1]
 
@@ -263,6 +280,7 @@ def _install(candidate: Candidate, token: JoinToken, ca_certificate: str, respon
         database_nodes=response["database_nodes"],
         options=candidate.flags,
         is_guest="home" in response,
+        promotion=response.get("promotion", 0),
     )
     record = with_members(record, response)
     save_membership(files.layout, record)

@@ -14,12 +14,12 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePublicKey
 from django.db import Error, connections, transaction
 
-from anvil_durability.cluster import protocol
+from anvil_durability.cluster import home_claims, protocol
 from anvil_durability.cluster.addresses import MAX_CLUSTER_PORT, is_loopback, parse_address, parse_name
 from anvil_durability.cluster.authority import AuthorityState, advance_rotation, files_lock
 from anvil_durability.cluster.certificates import CertificateAuthority, key_fingerprint
 from anvil_durability.cluster.database.state import DatabaseState
-from anvil_durability.cluster.home import RECONNECT_ADVICE, describe_home
+from anvil_durability.cluster.home import RECONNECT_ADVICE, HomeRecord, describe_home, describe_own_database
 from anvil_durability.cluster.membership import (
     PORT_COUNT,
     ClusterError,
@@ -35,6 +35,7 @@ from anvil_durability.cluster.revocations import guest_name
 from anvil_durability.cluster.shared_values import JoinPolicy, SharedOptions
 from anvil_durability.cluster.tokens import new_token, secret_digest
 from anvil_durability.storage_layout import StorageLayout
+from control.deployment import get_deployment
 from control.global_copy.link import LINK
 from control.global_copy.source import CutOff
 from control.models import ClusterMember
@@ -59,6 +60,8 @@ class Issuer:
         """Answer a request or raise `ClusterError`. This closes the calling thread's database connections."""
         if message.get("operation") == "identify":
             return self._identify(str(message.get("challenge", "")))
+        if message.get("operation") == home_claims.OPERATION:
+            return home_claims.answer(self._files.layout, str(message["challenge"]))
         request, key = protocol.verify(message)
         name = require_membership(self._files.layout).node.name
         if not self._files.ca_key.exists():
@@ -113,6 +116,7 @@ class Issuer:
                 raise ClusterError(f"This machine is needed as a database node. {request['missing_programs']}")
             shared = self._shared_options(request, details)
             response = {**self._credentials(row, key), "database_nodes": record.database_nodes, "options": shared}
+            response["promotion"] = record.promotion
             if record.is_guest:
                 response["home"] = describe_home(self._files.layout)
             record_certificate(row.name, response["certificate"].encode(), response["authority"]["revision"])
@@ -127,12 +131,20 @@ class Issuer:
         details, digest = _details(request, key_fingerprint(key)), secret_digest(bytes.fromhex(request["secret"]))
         hosts = [_details(each) for each in request["database_members"]]
         site = guest_clusters.Site(cluster, hosts, list(request["region_names"]))
+        if (superseded := request["superseded"]) is not None:
+            self._require_successor_of(cluster, superseded)
         with transaction.atomic():  # A refusal leaves the token unused.
             row, region = guest_clusters.admit(digest, site, details, origin=self._origin)
             shared = self._shared_options(request, details, region)
             response = {**self._guest_credentials(row, key, None), "options": shared}
+        record_peers(self._files.layout)
         logger.info("A region has connected", extra={"region": region, "member": row.name, "address": row.address})
         return response
+
+    def _require_successor_of(self, cluster: str, generation: int) -> None:
+        is_later = require_membership(self._files.layout).promotion > generation
+        if not is_later or cluster not in guest_clusters.admitted_clusters():
+            raise ClusterError(describe_own_database(cluster))
 
     def _shared_options(self, request: Message, details: MemberDetails, region: str = "") -> SharedOptions:
         """Return the secrets for a machine that has a token, or raise `ClusterError` if it does not fit in."""
@@ -161,6 +173,8 @@ class Issuer:
             )
         if row.removed_at is not None:
             raise MemberRemoved(cluster_members.removal_message(row.name))
+        if (held := request["certificate"]) is not None:  # A recovered or promoted database may not know it.
+            _record_guest_certificate(row, held.encode())
         return self._guest_credentials(row, key, request["revision"])
 
     def _guest_credentials(self, row: ClusterMember, key: EllipticCurvePublicKey, revision: int | None) -> Message:
@@ -169,10 +183,12 @@ class Issuer:
         with files_lock(self._files):
             state = AuthorityState.load(self._files)
             pem = b"" if revision == state.revision else CertificateAuthority.load(self._files).issue(guest, key)
-        if pem:  # The certificate would also be good for etcd, so its serial number must be known before it is sent.
-            found, rows = x509.load_pem_x509_certificate(pem), ClusterMember.objects.filter(pk=row.pk)
-            cluster_members.add_certificate(rows, found.serial_number, found.not_valid_after_utc)
+        if pem:
+            _record_guest_certificate(row, pem)
+        record = require_membership(self._files.layout)
         return {
+            "cluster_id": record.cluster_id,
+            "promotion": record.promotion,
             "certificate": pem.decode(),
             "authority": state.encode(),
             "database_members": describe_members("")["database_members"],
@@ -219,6 +235,24 @@ class Issuer:
 def record_certificate(name: str, pem: bytes, authority_revision: int) -> None:
     found = x509.load_pem_x509_certificate(pem)
     cluster_members.record_certificate(name, found.serial_number, found.not_valid_after_utc, authority_revision)
+
+
+def _record_guest_certificate(row: ClusterMember, pem: bytes) -> None:
+    """A guest's certificate would also be good for etcd, so its serial number must be known for a revocation."""
+    found, rows = x509.load_pem_x509_certificate(pem), ClusterMember.objects.filter(pk=row.pk)
+    if f"{found.serial_number:x}" not in row.certificates:
+        cluster_members.add_certificate(rows, found.serial_number, found.not_valid_after_utc)
+
+
+def record_peers(layout: StorageLayout) -> None:
+    """Save the members of all regions' clusters, whom the node must find and recognize without any database."""
+    own, scope = require_membership(layout).cluster_id, get_deployment().cluster
+    clusters, rows = guest_clusters.of_all_regions()
+    home = HomeRecord.load(layout).cluster if scope else own
+    peers = [
+        home_claims.Peer(row.cluster or home, _member(row), row.public_key, row.role == Role.DATABASE) for row in rows
+    ]
+    home_claims.save_peers(layout, peers, {home, *clusters})
 
 
 def describe_members(name: str) -> dict[str, Any]:

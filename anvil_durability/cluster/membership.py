@@ -10,7 +10,7 @@ import dataclasses
 import enum
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +19,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 
 FORMAT = "2 (for etcd 3.5 or later)"
 """Format 1 has the same fields. The releases that know only that one would damage a newer etcd, and refuse this."""
-_REGION_FIELDS = ("is_guest", "guest_count")
+_REGION_FIELDS = ("is_guest", "guest_count", "promotion")
 """The fields that are written only when they are set, because the last release cannot read them."""
 JOIN_COMMAND = "anvil cluster join"
 PORT_COUNT = 6
@@ -44,6 +44,11 @@ class Member:
     """The IP address or DNS name at which the other members reach this one."""
     port: int
     """The cluster port, for gossip and shards. The other ports follow it."""
+
+    @classmethod
+    def all_of(cls, described: Iterable[Mapping[str, Any]]) -> tuple[Member, ...]:
+        """Return the members that a message or a file describes."""
+        return tuple(cls(each["name"], each["address"], each["port"]) for each in described)
 
     @property
     def enrollment_port(self) -> int:
@@ -90,6 +95,8 @@ class MembershipRecord:
     """Whether the cluster uses the global database of another one, its *home*. See `home`."""
     guest_count: int = 0
     """The number of members of other clusters that use this one's global database."""
+    promotion: int = 0
+    """The generation of the last promotion of a region that this node knows. See `home_claims`."""
 
     @property
     def role(self) -> Role:
@@ -156,6 +163,11 @@ class ClusterFiles:
         return self.directory / "database.json"
 
     @property
+    def peers(self) -> Path:
+        """The members of all regions, as last read from the database. It is absent with a single region."""
+        return self.directory / "peers.json"
+
+    @property
     def joining(self) -> Path:
         """A marker with the name of a command that has redeemed a token, while that writes the other files."""
         return self.directory / "joining"
@@ -170,7 +182,7 @@ class ClusterFiles:
         certificates = self.ca_certificate, self.ca_key, self.key, self.certificate, self.authority, self.revocations
         home = HomeFiles(self.layout)
         of_home = home.ca_certificate, home.certificate, home.authority, home.revocations, home.record
-        return *certificates, *of_home, self.secrets, self.database_state, self.record
+        return *certificates, *of_home, self.secrets, self.database_state, self.peers, self.record
 
 
 class HomeFiles(ClusterFiles):

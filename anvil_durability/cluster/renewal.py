@@ -145,19 +145,20 @@ def offered_authority(response: Message, known: AuthorityState) -> AuthorityStat
 
 
 def with_members(record: MembershipRecord, description: Message) -> MembershipRecord:
-    members = tuple(Member(each["name"], each["address"], each["port"]) for each in description["database_members"])
+    members = Member.all_of(description["database_members"])
     counts = {"member_count": description["member_count"], "guest_count": description.get("guest_count", 0)}
     return dataclasses.replace(record, database_members=members, **counts)
 
 
 def update_members(layout: StorageLayout, description: Message) -> None:
     """Save the members that the database lists. A node that has lost the database role deletes the CA key."""
-    record = require_membership(layout)
-    updated = with_members(record, description)
-    if not updated.database_members:
-        return  # The database is new, and no member has registered yet.
-    if updated != record:
-        save_membership(layout, updated)
+    with files_lock(ClusterFiles(layout)):
+        record = require_membership(layout)
+        updated = with_members(record, description)
+        if not updated.database_members:
+            return  # The database is new, and no member has registered yet.
+        if updated != record:
+            save_membership(layout, updated)
     if updated.role == Role.STORAGE:
         ClusterFiles(layout).ca_key.unlink(missing_ok=True)
 

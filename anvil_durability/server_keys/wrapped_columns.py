@@ -22,11 +22,13 @@ from control.models import (
     Credential,
     EncryptionKeyVersion,
     ExternalIdentity,
+    Promotion,
     Remote,
     SecretRotation,
     Webhook,
 )
 from control.models.credential import SERVICE_ACCOUNT_MARKER
+from control.models.promotion import URL_CONTEXT
 from control.services import backup_schedules
 from control.services.accounts import credentials, encryption_keys, remotes, second_factors, webhooks
 from control.sign_in import oidc_grants
@@ -213,6 +215,7 @@ WRAPPED_TABLES: Final = (
         [_secret("sealed_secret", "key_id", lambda row: backup_schedules.secret_context(row.place))],
         ["place"],
     ),
+    WrappedTable(Promotion, [_secret("sealed_url", "key_id", lambda _: URL_CONTEXT)]),
     WrappedTable(SecretRotation, [_secret("sealed_secrets", "key_id", lambda _: secret_sync.ENCRYPTION_CONTEXT)]),
     WrappedTable(
         PersonalDbKeyRow,

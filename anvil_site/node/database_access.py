@@ -146,6 +146,7 @@ def open_link(options: Options, *, is_embedded: bool, may_use_copy: bool = True,
     from control.global_copy.link import LINK, LinkSettings  # noqa: PLC0415
 
     if is_embedded and not guest_cluster():
+        LINK.close()
         LINK.region = options.region
         return
     urls, lifetime = urls_by_alias(options), timedelta(seconds=options.global_copy_seconds)

@@ -61,6 +61,14 @@ class ClusterMemberStorage(MemberStorage):
     def has_accepted_loss(self) -> bool:
         return DatabaseState.load(self.layout).pending == PendingStep.RESET_MEMBERS
 
+    @property
+    def promotion(self) -> int:
+        return self.membership.promotion
+
+    @property
+    def has_new_home(self) -> bool:
+        return self._home_watch is not None and self._home_watch.has_news
+
     def url_for_others(self, local_url: str, listen_host: str) -> str:
         return reachable_url(local_url, listen_host, self.membership.node.address)
 
@@ -68,12 +76,17 @@ class ClusterMemberStorage(MemberStorage):
         if self._agent is None:
             self.start_agent()
         self._stop_member_agent()
+        assert self._home_watch is not None
         attempts = 0
         while self._wait_for_database(wait):
             try:
+                if (record := self._home_watch.settle()) is None:
+                    continue
+                self.membership = record
                 return register()
             except (db.Error, psycopg.Error, StorageError) as error:
-                attempts += 1
+                # A guest without a usable copy keeps its own database up, so that the region can be promoted.
+                attempts += not self.membership.is_guest
                 if attempts >= _MAX_ATTEMPTS or not _is_interruption(error):
                     raise
                 logger.warning("The database connection was lost during the start", extra={"reason": str(error)})

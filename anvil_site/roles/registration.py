@@ -116,6 +116,7 @@ def _describe(
         redundancy="" if ports.cluster_addresses else str(choose_profile(len(stores)) or "none"),
         embedded_database=storage.has_embedded_database,
         is_member=storage.is_member,
+        promotion=storage.promotion,
         stores=tuple(stores),
         cluster_addresses=ports.cluster_addresses,
     )

@@ -222,7 +222,7 @@ def _admin_jobs(
             "database-health", partial(in_thread, database_health.update_metrics), database_health.INTERVAL_SECONDS
         ),
         RepairProgressReporter(options.region).periodic_job(),
-        RegionWatch(node).periodic_job(),
+        *RegionWatch(node).periodic_jobs(),
         UsageReport(UsageRows(pool), options.region, layout.metrics).periodic_job(),
         StatisticsJob(StatisticsRows(pool), options.region).periodic_job(keeper),
         NodeLogShipper(LogRows(pool), node.node_id, layout.logs).periodic_job(),

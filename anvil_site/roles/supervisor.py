@@ -170,22 +170,22 @@ class Supervisor:
 
     def _serve(self) -> int:
         """Serve until a stop signal, starting over whenever the primary store or the database fails."""
-        failure, record, is_renamed = None, None, False
+        failure, record, is_paused = None, None, False
         while True:
-            self._starting, self._failure = not is_renamed, None
+            self._starting, self._failure = not is_paused, None
             try:
-                node = self._register_again() if is_renamed else self._prepare(failure, record)
+                node = self._register_again() if is_paused else self._prepare(failure, record)
             except (DatabaseError, psycopg.Error, OSError) as error:
                 self._fail_if_storage_failed(error, failure)
             else:
                 self._starting = False
-                if is_renamed := node is not None and self._supervise(node):
+                if is_paused := node is not None and self._supervise(node):
                     continue
             if (failure := self._failure) is None:
                 return 0
             if not failure.is_fatal:
                 logger.error("Recovering from a storage failure", extra={"reason": failure.reason})
-            record, is_renamed = self._abandon(), False
+            record, is_paused = self._abandon(), False
 
     def _fail_if_storage_failed(self, error: Exception, earlier: StorageFailure | None) -> None:
         """Treat the error as a storage failure if the primary store has failed or the database is damaged.
@@ -246,7 +246,7 @@ class Supervisor:
         """Replace the children while the storage stays open. Return None if the storage fails meanwhile."""
         storage = self._storage
         assert storage is not None
-        logger.info("Pausing, because the region is being renamed")
+        logger.info("Pausing, because the region is being renamed, or a region has been promoted")
         children = self._children
         is_stopped = self._end_children(self._drain_seconds, is_patient=True)
         self._starting = True
@@ -354,7 +354,7 @@ class Supervisor:
     # Supervision
 
     def _supervise(self, node: RunningNode) -> bool:
-        """Keep the children running until a stop signal or a failure. Return True if the region is being renamed."""
+        """Keep the children running until a stop signal or a failure. Return True if the node must register again."""
         assert self._storage is not None
         workers, steward = self._define_children()
         self._children = list(dict.fromkeys([*workers, steward]))
@@ -372,7 +372,7 @@ class Supervisor:
                 logger.info("Draining", extra={"drain_seconds": self._options.drain_seconds})
                 self._failure = None
                 return False
-            if signal.SIGUSR1 in signals and self._failure is None:
+            if (signal.SIGUSR1 in signals or self._storage.has_new_home) and self._failure is None:
                 return True
             if signal.SIGHUP in signals:
                 self._reload()

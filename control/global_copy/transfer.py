@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import logging
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import datetime, timedelta
 from functools import cached_property
@@ -40,7 +40,7 @@ REMAINING_SECONDS: Final = f"""
     """
 _READ_STATE: Final = f"""
     SELECT CASE WHEN {_IS_LOADED} THEN token END, migrations, confirmed_at, expires_at,
-        coalesce(confirmed_at NOT BETWEEN now() - %s * interval '1 second' AND now(), true), clock_timestamp()
+        coalesce(confirmed_at NOT BETWEEN now() - %s * interval '1 second' AND now(), true), clock_timestamp(), as_of
     FROM global_copy
     """
 _MIGRATIONS: Final = "(SELECT string_agg(name, ' ' ORDER BY id) FROM django_migrations WHERE app = 'control')"
@@ -61,7 +61,7 @@ _READ_QUEUE: Final = f"""
     SELECT id, table_name, key::text FROM control_queuedchange WHERE database_id = %(id)s LIMIT {_MAX_CHANGES + 1}
     """
 _CONFIRM: Final = """
-    UPDATE global_copy SET token = %(new)s, confirmed_at = CASE WHEN is_settled THEN %(began)s END,
+    UPDATE global_copy SET token = %(new)s, as_of = %(as_of)s, confirmed_at = CASE WHEN is_settled THEN %(began)s END,
         expires_at = CASE WHEN is_settled THEN %(began)s + %(lifetime)s END
     FROM (SELECT %(began)s NOT BETWEEN loaded_at - %(settling)s AND loaded_at + %(settling)s FROM global_copy)
         AS age (is_settled)
@@ -96,6 +96,7 @@ class CopyState(NamedTuple):
     is_due: bool = True
     """Whether the copy should be renewed even if nothing has changed."""
     read_at: datetime | None = None
+    as_of: datetime | None = None
 
     def has_round_since(self, earlier: CopyState) -> bool:
         """Return whether a whole round lies between the two states. One round thus serves all who waited for it."""
@@ -117,11 +118,12 @@ class GlobalCopy:
         self._region = region
         self._lifetime = lifetime
 
-    def keep_current(self) -> None:
+    def keep_current(self, before_load: Callable[[], object] = lambda: None) -> None:
         """Do whatever the copy needs. This is three queries if it needs nothing."""
         self.send_local_changes()
         state = read_state()
         if state.token is None:
+            before_load()
             self._load()
         elif state.is_due or self.has_queued_changes(of_any_kind=True) is not False:
             self.catch_up()
@@ -157,11 +159,12 @@ class GlobalCopy:
                 return
             values = self._values() | {"token": state.token, "migrations": state.migrations, "began": state.read_at}
             original.execute(_RENEW, values)
-            changes = _apply_queue(original, copy, values) if original.rowcount else None
-            if changes is None:
+            applied = _apply_queue(original, copy, values) if original.rowcount else None
+            if applied is None:
                 self.withdraw()
                 return
-            copy.execute(_CONFIRM, values)
+            changes, as_of = applied
+            copy.execute(_CONFIRM, values | {"as_of": as_of})
         with connections[DEFAULT_DB_ALIAS].cursor() as original:
             original.execute(_ACKNOWLEDGE, values | {"changes": changes})
 
@@ -172,15 +175,9 @@ class GlobalCopy:
 
     def remove(self) -> None:
         """Delete the copy, if there is one, and end the queueing of changes for it."""
-        with connections[REGIONAL].cursor() as copy:
-            copy.execute("SELECT FROM global_copy")
-            if not copy.rowcount:
-                return
-        with _locked_copy() as (_, copy):
-            tables.drop(copy)
-            copy.execute("DELETE FROM global_copy")
-        with connections[DEFAULT_DB_ALIAS].cursor() as original:
-            original.execute(_UNSUBSCRIBE, [self._region, self._database_id])
+        if drop_copy():
+            with connections[DEFAULT_DB_ALIAS].cursor() as original:
+                original.execute(_UNSUBSCRIBE, [self._region, self._database_id])
 
     def _load(self) -> None:
         values = self._values()
@@ -196,13 +193,13 @@ class GlobalCopy:
             found = tables.describe(original)
             tables.follow(original, found)
             tables.drop(copy)
-            with _snapshot(original, idle_seconds=120):
+            with _snapshot(original, idle_seconds=120) as as_of:
                 tables.create(original, copy, found)
             local_changes.guard(copy, found)
             copy.execute(
                 "UPDATE global_copy SET token = %(new)s, migrations = %(migrations)s, table_oid = tableoid::bigint, "
-                "loaded_at = clock_timestamp(), confirmed_at = NULL, expires_at = NULL",
-                values | {"migrations": migrations},
+                "loaded_at = clock_timestamp(), confirmed_at = NULL, expires_at = NULL, as_of = %(as_of)s",
+                values | {"migrations": migrations, "as_of": as_of},
             )
         logger.info("Loaded the region's copy of the global database")
 
@@ -215,6 +212,18 @@ class GlobalCopy:
         from dataplane.metadata.models.region import read_database_id  # noqa: PLC0415 - the backend loads before models
 
         return read_database_id()
+
+
+def drop_copy() -> bool:
+    """Delete the copy, once the global database has its local changes. Return whether there was one."""
+    with connections[REGIONAL].cursor() as copy:
+        copy.execute("SELECT FROM global_copy")
+        if not copy.rowcount:
+            return False
+    with _locked_copy() as (_, copy):
+        tables.drop(copy)
+        copy.execute("DELETE FROM global_copy")
+    return True
 
 
 @contextmanager
@@ -232,17 +241,21 @@ def _locked_copy(*, idle_seconds: int = 15) -> Iterator[tuple[Any, Any]]:
 
 
 @contextmanager
-def _snapshot(original: Any, *, idle_seconds: int = 15) -> Iterator[None]:
+def _snapshot(original: Any, *, idle_seconds: int = 15) -> Iterator[datetime]:
+    """Read the global database as of one instant, and yield that."""
     with transaction.atomic():
         original.execute(
-            f"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY; {_LIMIT_IDLE_TIME.format(idle_seconds)}"
+            f"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY; {_LIMIT_IDLE_TIME.format(idle_seconds)}; "
+            "SELECT clock_timestamp()"
         )
-        yield
+        while original.nextset():
+            pass
+        yield original.fetchone()[0]
 
 
-def _apply_queue(original: Any, copy: Any, values: dict[str, Any]) -> list[int] | None:
-    """Bring the copy to one snapshot of the global database. Return the IDs of the changes, or None if it cannot."""
-    with _snapshot(original):
+def _apply_queue(original: Any, copy: Any, values: dict[str, Any]) -> tuple[list[int], datetime] | None:
+    """Bring the copy to one snapshot of the global database. Return the IDs of the changes and its time, if it can."""
+    with _snapshot(original) as as_of:
         original.execute(_READ_QUEUE, values)
         changes = original.fetchall()
         if len(changes) > _MAX_CHANGES or any(key is None for _, _, key in changes):
@@ -252,4 +265,4 @@ def _apply_queue(original: Any, copy: Any, values: dict[str, Any]) -> list[int] 
             keys[table].add(key)
         for table, changed in keys.items():
             tables.refresh(original, copy, table, list(changed))
-    return [change_id for change_id, _, _ in changes]
+    return [change_id for change_id, _, _ in changes], as_of

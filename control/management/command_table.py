@@ -124,6 +124,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "regions_create": CommandInfo("admin regions create", target="--name"),
     "regions_delete": CommandInfo("admin regions delete", target="--name"),
     "regions_list": CommandInfo("admin regions list", read_only=True),
+    "regions_promote": CommandInfo("admin regions promote", works_in_cuts=True),
     "regions_reinstate": CommandInfo("admin regions reinstate", target="--name"),
     "regions_rename": CommandInfo("admin regions rename", target="--name"),
     "regions_show": CommandInfo("admin regions show", target="--name", read_only=True),

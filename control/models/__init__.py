@@ -27,6 +27,7 @@ from control.models.iam.role import IamRole
 from control.models.lease import Lease
 from control.models.node import Node, NodeState
 from control.models.outbox import OutboxEntry, OutboxKind
+from control.models.promotion import PromotedRow, Promotion
 from control.models.provisioning.applied_file import AppliedDeactivation, AppliedFile
 from control.models.provisioning.import_record import ImportEntry, ImportRecord
 from control.models.provisioning.revoked_secret import RevokedSecret, Successor, UnidentifiedRevocation
@@ -83,6 +84,8 @@ __all__ = [
     "OutboxEntry",
     "OutboxKind",
     "PendingRewrite",
+    "PromotedRow",
+    "Promotion",
     "QueuedChange",
     "Region",
     "RegionCopy",

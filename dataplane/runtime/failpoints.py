@@ -44,6 +44,8 @@ FAILPOINTS: Mapping[str, str] = {
     "jobs.repair_row_changed": "a blob's row names the new stores of its shards, the old files are still there",
     "jobs.recode_published": "shards of a re-encoded blob are durable, its row names the old ones",
     "jobs.recode_row_changed": "a blob's row names re-encoded shards, the old ones wait to be deleted",
+    "promotion.loaded": "a region's copy is in the new global database, and not committed",
+    "promotion.merged": "the changes of a superseded database are committed, and it does not say so",
     "packs.published": "a pack's shards are durable, and it has no row",
     "packs.recorded": "a pack has its row, and no version refers to it",
     "packs.rows_moved": "some versions refer to a new pack, and others may not",

@@ -55,6 +55,8 @@ _RECENT_TABLES: Final = (
     "control_deletedname",
     "control_pendingrewrite",
     "control_formerregion",
+    "control_promotion",
+    "control_promotedrow",
 )
 """The tables that backups of older versions lack."""
 _PAUSE: Final = (

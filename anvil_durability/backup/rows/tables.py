@@ -148,6 +148,12 @@ def sequence_values(connection: Connection) -> dict[str, int]:
     return dict(connection.execute(query).fetchall())
 
 
+def wide_sequences(connection: Connection) -> list[str]:
+    """Return the sequences that have room for a gap."""
+    query = "SELECT sequencename FROM pg_sequences WHERE schemaname = current_schema() AND data_type = 'int8'::regtype"
+    return [name for (name,) in connection.execute(query)]
+
+
 def advance_sequences(connection: Connection, numbers: Mapping[str, int]) -> None:
     """Advance each sequence to at least the given value, so that no value is issued twice."""
     known: Mapping[str, Any] = sequence_values(connection)

@@ -7,6 +7,7 @@ them at once.
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import logging
 import signal
@@ -40,7 +41,8 @@ from anvil_durability.cluster.database.state import (
     socket_path,
 )
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus
-from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, Role, require_membership
+from anvil_durability.cluster.home import HomeRecord
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles, HomeFiles, Member, Role, require_membership
 from anvil_durability.databases.binaries import selected_version
 from anvil_durability.drive_calls import free_bytes
 from anvil_durability.storage_layout import StorageError, StorageLayout
@@ -122,7 +124,7 @@ class DatabaseAgent:
             ForwarderSettings(self._record.node, str(layout.root), str(sockets), generation, shared),
         )
         self._router = Router(self._tls, sockets, generation, local, forwarders)
-        self._home = HomeRoute(layout, sockets) if self._record.is_guest else None
+        self._home: HomeRoute | None = None
 
     def run(self, listener: socket.socket) -> int:
         """Run until a signal arrives or the supervisor must reopen the database. Return the exit status."""
@@ -264,6 +266,7 @@ class DatabaseAgent:
         self._has_asked_others |= self._router.has_polled_all
         reports = self._router.reports
         self._follow_generation(reports)
+        self._follow_home()
         primary = find_primary(reports, self._state.generation)
         report = reports[primary] if primary is not None else None
         try:
@@ -284,6 +287,19 @@ class DatabaseAgent:
             raise _Stopped(REOPEN_STATUS, gracefully=False)
         if self._state.pending in (PendingStep.DISCARD, PendingStep.DETACH):
             raise _Stopped(REOPEN_STATUS, gracefully=True)
+
+    def _follow_home(self) -> None:
+        """Keep a route to the guest's present home. Its files must never keep the region's own database down."""
+        with contextlib.suppress(OSError, StorageError):  # The supervisor reports these.
+            cluster = HomeRecord.load(self._layout).cluster if self._record.is_guest else ""
+            if self._home is not None and self._home.cluster != cluster:
+                self._files.home_route.unlink(missing_ok=True)
+                self._home.close()
+                self._home = None
+            if self._home is None and cluster and HomeFiles(self._layout).certificate.exists():
+                self._home = HomeRoute(self._layout, cluster)
+            if self._home is not None and not self._files.home_route.exists():
+                self._files.home_route.write_text(cluster)
 
     def _run_services(self, primary: AgentReport | None) -> None:
         node = self._record.node

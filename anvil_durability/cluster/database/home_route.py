@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import logging
+import threading
 import time
 from pathlib import Path
 
 from anvil_durability.cluster.database.routing.router import Router
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
+from anvil_durability.cluster.database.state import DatabaseFiles
 from anvil_durability.cluster.home import HomeRecord, refresh_home
 from anvil_durability.cluster.membership import ClusterError, HomeFiles
 from anvil_durability.storage_layout import StorageError, StorageLayout
@@ -31,21 +33,31 @@ def open_home_router(layout: StorageLayout, directory: Path, tls: TlsContexts) -
 class HomeRoute:
     """The database agent's route. It has a thread of its own, so that a cut never delays the region's own failover."""
 
-    def __init__(self, layout: StorageLayout, directory: Path) -> None:
-        self._layout = layout
+    def __init__(self, layout: StorageLayout, cluster: str) -> None:
+        self.cluster = cluster
+        self._layout, files = layout, DatabaseFiles(layout)
         self._tls = TlsContexts(HomeFiles(layout))
-        self._router = open_home_router(layout, directory, self._tls)
+        self._router = open_home_router(layout, files.sockets, self._tls)
         self._followed: object = None
         """The home's certificates, database nodes and generations at the last refresh that has succeeded."""
         self._asked_at, self._problem = float("-inf"), ""
-        PeriodicThread(
+        self._lock, self._is_closed = threading.Lock(), False
+        self._thread = PeriodicThread(
             "home-route",
             self._round,
             _ROUND_SECONDS,
             logger=logger,
             failure_message="Cannot follow the region that has the global database",
             count=lambda *_: None,
-        ).start(immediately=True)
+        )
+        self._thread.start(immediately=True)
+
+    def close(self) -> None:
+        """End the connections to a home that has been superseded."""
+        self._thread.stop()
+        with self._lock:
+            self._is_closed = True
+            self._router.close()
 
     def _round(self) -> RunOutcome:
         reports = self._router.reports
@@ -55,9 +67,11 @@ class HomeRoute:
             return RunOutcome.SKIPPED
         self._asked_at = time.monotonic()
         try:
-            refresh_home(self._layout, self._router.generation)
-            self._tls.reload()
-            self._router.configure(HomeRecord.load(self._layout).hosts, {})
+            refresh_home(self._layout, self.cluster, self._router.generation)
+            with self._lock:
+                if not self._is_closed:
+                    self._tls.reload()
+                    self._router.configure(HomeRecord.load(self._layout).hosts, {})
         except (ClusterError, StorageError, OSError) as error:
             if str(error) != self._problem:
                 logger.warning("The region that has the global database cannot be asked", extra={"reason": str(error)})

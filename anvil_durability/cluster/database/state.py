@@ -115,6 +115,8 @@ class DatabaseFiles:
         """A marker that exists while the node may use the database."""
         self.full = layout.run / "cluster-database.full"
         """A marker that exists while the database's drives have no room for new objects."""
+        self.home_route = layout.run / "home-route"
+        """The ID of the cluster to which a guest's socket for the global database leads."""
         self.copies = layout.run / "database-copies.json"
 
     def anchored(self, path: Path) -> str:

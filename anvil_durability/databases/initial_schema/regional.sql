@@ -1014,7 +1014,8 @@ CREATE TABLE public.global_copy (
     table_oid bigint,
     loaded_at timestamp with time zone,
     confirmed_at timestamp with time zone,
-    expires_at timestamp with time zone
+    expires_at timestamp with time zone,
+    as_of timestamp with time zone
 );
 CREATE TABLE public.global_copy_change (
     id bigint NOT NULL,
@@ -1313,7 +1314,8 @@ CREATE TABLE public.put_token (
 CREATE TABLE public.region_label (
     id smallint NOT NULL,
     name text NOT NULL,
-    first_name text DEFAULT ''::text NOT NULL
+    first_name text DEFAULT ''::text NOT NULL,
+    superseded jsonb DEFAULT '[]'::jsonb NOT NULL
 );
 CREATE TABLE public.rename_token (
     bucket_id bigint NOT NULL,
@@ -1662,12 +1664,13 @@ INSERT INTO public.django_migrations VALUES
 	(65, 'metadata', '0065_convert_text_indexes', now()),
 	(66, 'metadata', '0066_split_change_keys', now()),
 	(67, 'metadata', '0067_global_copy', now()),
-	(68, 'metadata', '0068_first_region_name', now());
+	(68, 'metadata', '0068_first_region_name', now()),
+	(69, 'metadata', '0069_promotions', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 68, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 69, true);
 SELECT pg_catalog.setval('public.global_copy_change_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);

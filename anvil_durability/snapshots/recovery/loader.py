@@ -14,7 +14,7 @@ from psycopg.types.json import Jsonb
 
 from anvil_durability.backup.rows.replace_rows import TableDumps, load_regional, replace_rows
 from anvil_durability.backup.rows.snapshot import Connection
-from anvil_durability.backup.rows.tables import advance_sequences
+from anvil_durability.backup.rows.tables import advance_sequences, wide_sequences
 from anvil_durability.backup.targets.packed_files import read_table_dump
 from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog
 from anvil_durability.snapshots.descriptor import SnapshotContents
@@ -31,9 +31,6 @@ SEQUENCE_GAP: Final = 1_000_000_000
 Numbers issued after the snapshot still appear in session tokens and delivered events, so they must not be reused.
 """
 
-_WIDE_SEQUENCES: Final = """
-    SELECT sequencename FROM pg_sequences WHERE schemaname = current_schema() AND data_type = 'bigint'::regtype
-    """
 _HOLDER: Final = "anvil recover"
 _SET_CURSOR: Final = f"""
     INSERT INTO {LEASE} (name, holder, token, expires, cursor) VALUES (%s, '{_HOLDER}', 1, now(), %s)
@@ -87,7 +84,7 @@ def _table_dumps(files: ShardFiles, contents: SnapshotContents, database: str, e
 
 def _skip_sequence_values(connection: Connection, contents: SnapshotContents, database: str) -> None:
     last = contents.manifest.sequences[database]
-    ahead = {name: last.get(name, 0) + SEQUENCE_GAP for (name,) in connection.execute(_WIDE_SEQUENCES)}
+    ahead = {name: last.get(name, 0) + SEQUENCE_GAP for name in wide_sequences(connection)}
     advance_sequences(connection, {**last, **ahead})
 
 

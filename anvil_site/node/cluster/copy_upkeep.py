@@ -13,6 +13,7 @@ from django.db import Error, OperationalError
 from psycopg.errors import LockNotAvailable
 
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.promotion import generations
 from control.deployment import get_deployment
 from control.global_copy import transfer
 from control.global_copy.link import LINK
@@ -70,15 +71,22 @@ class CopyUpkeep:
         if time.monotonic() >= self._decide_at:
             self._decide_at = time.monotonic() + _NEED_SECONDS
             self._is_needed = self._needs_copy()
-            if not self._is_needed:
+            if self._is_needed:
+                generations.forget_settled_rows()
+            else:
                 LINK.copy.remove()
         if self._is_needed and time.monotonic() >= self._retry_at:
             try:
-                LINK.copy.keep_current()
+                LINK.copy.keep_current(before_load=self._merge_copy)
             except OperationalError as error:
                 if isinstance(error.__cause__, LockNotAvailable):
                     self._retry_at = time.monotonic() + _LOCK_RETRY_SECONDS
                 raise
+
+    def _merge_copy(self) -> None:
+        from anvil_durability.promotion import rejoining  # noqa: PLC0415 - only with several regions
+
+        rejoining.merge_copy(self._region)
 
     def _needs_copy(self) -> bool:
         """Return whether another region has nodes. A site that was given up or replaced must not serve alone."""

@@ -1,4 +1,4 @@
-"""Exports when the other regions were last seen, and signals the node if its own is deleted, replaced or renamed."""
+"""Exports when the other regions were last seen, and signals the node if its own or its global database is outdated."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from datetime import datetime
 from functools import partial
 
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.promotion import generations
 from anvil_site.configuration.region_names import former_region_names
 from anvil_site.node.processes.running_node import RunningNode
 from control.deployment import get_deployment
@@ -22,6 +23,7 @@ from dataplane.telemetry import metrics
 logger = logging.getLogger("anvil_site.node.cluster.region_watch")
 
 INTERVAL_SECONDS = 5.0
+_PROMOTION_SECONDS = 2.0
 
 
 class RegionWatch:
@@ -30,8 +32,23 @@ class RegionWatch:
         self._exported: set[str] = set()
         self._is_stopping = False
 
-    def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("watch-regions", self.run, INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)
+    def periodic_jobs(self) -> list[PeriodicJob]:
+        jobs = [PeriodicJob("watch-regions", self.run, INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)]
+        if not self._node.embedded_database:  # The members of self-managed clusters have `HomeWatch` instead.
+            jobs.append(PeriodicJob("watch-promotions", self._watch_promotions, _PROMOTION_SECONDS))
+        return jobs
+
+    async def _watch_promotions(self) -> None:
+        try:
+            await in_thread(self._follow_promotions)
+        except Conflict as error:
+            self._stop_node(str(error))
+
+    def _follow_promotions(self) -> None:
+        if generations.require_current() and not LINK.is_cut_off:
+            from anvil_durability.promotion import rejoining  # noqa: PLC0415 - only with several regions
+
+            rejoining.look_for_former_databases(self._node.region)
 
     async def run(self) -> None:
         seen: dict[str, datetime] = {}

@@ -38,6 +38,8 @@ class RunningNode:
     """The multiaddrs at which peers reach the node, in order of preference. A standalone node has none."""
     is_member: bool = False
     """Whether the node belongs to a cluster that manages its own database, whose primary may be on another node."""
+    promotion: int = 0
+    """The generation of the last promotion of a region that the member has followed."""
 
     @property
     def scheme(self) -> str:
@@ -47,6 +49,8 @@ class RunningNode:
     def write(self, layout: StorageLayout) -> None:
         make_private_directory(layout.run)
         document = dataclasses.asdict(self)
+        if not self.promotion:
+            del document["promotion"]  # The commands of the last release cannot read the field.
         write_private(layout.running_node, json.dumps(document, indent=1).encode() + b"\n")
 
 

@@ -12,14 +12,17 @@ from anvil_durability.databases.external_checks import UnsuitableDatabase, check
 from anvil_durability.databases.migrate import lacks_migrations
 from anvil_durability.databases.migration_state import expected_migrations
 from anvil_durability.databases.old_nodes import migrate_shared
+from anvil_durability.promotion import generations
 from anvil_durability.snapshots.start_check import refuse_lost_databases
 from anvil_site.configuration.options import Options
+from anvil_site.node.cluster.home_watch import finish_promotion
 from anvil_site.node.database_access import install_deployment, open_link
 from anvil_site.node.start.server_keys import refuse_wrong_keys
 from anvil_site.node.state.node_storage import NodeStorage
 from control.global_copy import transfer
 from control.global_copy.link import LINK
 from control.global_copy.source import Source, using
+from control.services.origin import AuditOrigin
 
 logger = logging.getLogger("anvil_site.node.start.databases")
 
@@ -43,11 +46,16 @@ def prepare_databases(options: Options, storage: NodeStorage, *, accept_loss: bo
         install_deployment(options)
         if is_cut_off:
             logger.warning("The global database is unreachable. Starting on the region's copy of it")
-            return
-        if changed := migrate_shared(urls, node_id):
+        elif changed := migrate_shared(urls, node_id):
             logger.info("Database migrations applied", extra={"databases": changed})
+        if not storage.has_embedded_database:
+            generations.require_current(accept_loss=accept_loss)
+        if is_cut_off:
+            return
         if LINK.settings is not None:
             LINK.copy.send_local_changes()
+        if storage.is_member:
+            finish_promotion(storage.layout, options.region, AuditOrigin(f"node:{node_id}"))
 
 
 def _refuse_upgrade(regional_url: str) -> None:

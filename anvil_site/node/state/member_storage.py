@@ -25,7 +25,7 @@ from anvil_durability.cluster.database.node_mirrors import NodeMirrors
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep, home_url, primary_url
 from anvil_durability.cluster.database.status import read_cluster_database_status, status_path
-from anvil_durability.cluster.home import HomeRecord, refresh_home_before_start
+from anvil_durability.cluster.home import HomeRecord
 from anvil_durability.cluster.membership import ClusterError, MembershipRecord, Role, require_membership
 from anvil_durability.cluster.renewal import refresh_before_start
 from anvil_durability.databases.data_directory import prepare_files
@@ -40,6 +40,7 @@ from anvil_durability.node_state.record import REPLICATED, STANDALONE, NodeRecor
 from anvil_durability.node_state.survey import StorageSurvey
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.resources import usable_resources
+from anvil_site.node.cluster.home_watch import HomeWatch
 from anvil_site.node.cluster.member_stores import is_replicated
 from anvil_site.node.drives.reserved_space import reserved_bytes
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
@@ -67,6 +68,7 @@ class MemberStorage(NodeStorage):
     _anchor: StoreAnchor | None = None
     _listener: socket.socket | None = None
     _watcher: PeriodicThread | None = None
+    _home_watch: HomeWatch | None = None
     _has_partner = False
     """Whether another database node is waiting to replicate the standalone database."""
 
@@ -77,8 +79,8 @@ class MemberStorage(NodeStorage):
     def start_agent(self) -> None:
         """Start the database agent. Raises `ClusterError`, `EmbeddedPostgresError` or OSError."""
         self.membership = refresh_before_start(self.layout)
-        if self.membership.is_guest:
-            refresh_home_before_start(self.layout)
+        self._home_watch = HomeWatch(self.layout)
+        self._home_watch.start()
         if self.membership.role == Role.DATABASE and (missing := missing_programs()):
             raise ClusterError(f"This node runs the cluster's database. {' '.join(missing)}")
         endpoint = self.membership.listen_host, self.membership.node.postgres_port
@@ -187,6 +189,8 @@ class MemberStorage(NodeStorage):
         )
 
     def _stop_agent(self, *, gracefully: bool) -> None:
+        if self._home_watch is not None:
+            self._home_watch.stop()
         if self._watcher is not None:
             self._watcher.stop(_STOP_MIRRORS_SECONDS)  # A base backup would delay the shutdown of the server.
         if self._agent is not None:
@@ -263,7 +267,7 @@ def _prepare_copy(layout: StorageLayout) -> None:
 
 def _remove_status(root: Path) -> None:
     files = DatabaseFiles(StorageLayout(root))
-    for path in (status_path(StorageLayout(root)), files.available, files.copies):
+    for path in (status_path(StorageLayout(root)), files.available, files.copies, files.home_route):
         path.unlink(missing_ok=True)
 
 

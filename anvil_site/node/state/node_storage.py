@@ -143,6 +143,16 @@ class NodeStorage:
         """Whether a command has chosen a database that may be out of date, and this start completes its work."""
         return False
 
+    @property
+    def promotion(self) -> int:
+        """The generation of the last promotion of a region that a member has followed."""
+        return 0
+
+    @property
+    def has_new_home(self) -> bool:
+        """Whether a region has been promoted since the node registered, so that it must register again."""
+        return False
+
     def database_url(self, name: str) -> str:
         """Return the URL of a database that Anvil runs itself."""
         assert self.database is not None

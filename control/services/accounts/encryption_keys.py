@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import contextlib
 import os
+import time
 from collections.abc import Iterator, Mapping
 
 from django.db import IntegrityError, transaction
 
-from control.models import EncryptionKey, EncryptionKeyVersion, Tenant
+from control.models import EncryptionKey, EncryptionKeyVersion, Promotion, Tenant
 from control.naming import is_key_id, validate_key_name
 from control.services import audit
 from control.services.constraints import violated_constraint
@@ -32,6 +33,7 @@ KEYS_PER_TENANT_LIMIT = 10_000
 _AUDITED = ("name", "enabled", "vault_key")
 IN_VAULT = "(none: the named key is in Vault; upgrade this node)"
 """The `server_key_id` of a version that Vault wraps. Older versions of Anvil quote it when they refuse the key."""
+_NUMBERING_EPOCH = 1_600_000_000
 
 
 def create(
@@ -88,10 +90,17 @@ def rotate(
         if len(numbers) >= VERSIONS_LIMIT:
             raise QuotaExceeded("The number of versions of an encryption key", VERSIONS_LIMIT)
         newest = max(numbers)
-        [version] = _wrap(row, {str(newest + 1): os.urandom(KEY_BYTES)}, key_ring, vault)
+        [version] = _wrap(row, {str(_number_after(newest)): os.urandom(KEY_BYTES)}, key_ring, vault)
         version.save()
-        _record(origin, "encryption_key.rotate", row, before={"version": newest}, after={"version": newest + 1})
+        _record(origin, "encryption_key.rotate", row, before={"version": newest}, after={"version": version.number})
     return row
+
+
+def _number_after(newest: int) -> int:
+    """Objects name a version by its number, so skip those that a superseded global database may still issue."""
+    if not Promotion.objects.filter(rejoined_at=None).exists():
+        return newest + 1
+    return max(newest + 1, int(time.time()) - _NUMBERING_EPOCH)
 
 
 def rewrap(

@@ -150,6 +150,13 @@ def forget(row: Bucket, *, origin: AuditOrigin) -> None:
     row.delete()
 
 
+def resume_unfinished(origin: AuditOrigin) -> None:
+    """Have the regions finish their creations and deletions, in a database that has lost its outbox."""
+    kinds = {BucketPhase.CREATING: OutboxKind.ENSURE_BUCKET, BucketPhase.DELETING: OutboxKind.RETIRE_BUCKET}
+    for bucket in Bucket.objects.filter(state__in=kinds):
+        _add_outbox_entry(kinds[BucketPhase(bucket.state)], bucket, origin)
+
+
 def lock_bucket(bucket: Bucket) -> Bucket:
     """Lock and return the bucket's row for a configuration change. Raises `NoSuchBucket`."""
     row = _locked(bucket.pk)

@@ -29,7 +29,7 @@ from dataplane.metadata.models.vector import SYNTHETIC_TENANT_BASE
 
 _VECTORS: Final = "vectors/"
 _MAX_NAMED: Final = 5
-_PRIVATE: Final = {
+PRIVATE_SETTINGS: Final = {
     DocumentKind.OWNERSHIP: Ownership.ENFORCED.value,
     DocumentKind.PUBLIC_ACCESS_BLOCK: (
         '<PublicAccessBlockConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">'
@@ -175,7 +175,7 @@ def _create_global_row(found: UnclaimedBucket, name: str, owner: Tenant, region:
         created_at=found.created,
     )
     BucketDocument.objects.bulk_create(
-        BucketDocument(bucket=bucket, kind=kind, name="", text=text) for kind, text in _PRIVATE.items()
+        BucketDocument(bucket=bucket, kind=kind, name="", text=text) for kind, text in PRIVATE_SETTINGS.items()
     )
     public_access.assess(bucket)
     publish_invalidation(InvalidationKind.BUCKET, name)

@@ -95,8 +95,29 @@ def guests() -> tuple[list[ClusterMember], list[ClusterMember]]:
 
 def admitted_clusters() -> list[str]:
     """Return the clusters of the added regions. They also cover guests that a recovered database has forgotten."""
-    clusters = Region.objects.exclude(cluster="").order_by("cluster").values_list("cluster", flat=True)
-    return [] if get_deployment().cluster else list(clusters)
+    return [] if get_deployment().cluster else _added_clusters()
+
+
+def of_all_regions() -> tuple[list[str], list[ClusterMember]]:
+    """Return the clusters of the added regions, and the members that they and the home have."""
+    clusters = _added_clusters()
+    return clusters, list(
+        ClusterMember.objects.filter(removed_at=None, cluster__in=["", *clusters] if clusters else [])
+    )
+
+
+def exchange_home(cluster: str, former: str) -> None:
+    """Make the guest `cluster` the home, and the `former` home a guest, unless this database shows that already."""
+    with cluster_members.membership_lock():
+        if not Region.objects.filter(cluster=cluster).exists():
+            return
+        used = [region.pk for region in Region.objects.filter(cluster="") if former_regions.was_used(region)]
+        Region.objects.filter(pk__in=used).update(cluster=former)
+        Region.objects.filter(cluster=cluster).update(cluster="")
+        ClusterToken.objects.filter(cluster="").exclude(region="").delete()  # They name the former home.
+        for model in (ClusterMember, ClusterToken):
+            model.objects.filter(cluster="").update(cluster=former)
+            model.objects.filter(cluster=cluster).update(cluster="")
 
 
 def guest_with_key(public_key: str) -> ClusterMember | None:
@@ -111,6 +132,10 @@ def has_region(member: ClusterMember) -> bool:
 def is_home(region: Region) -> bool:
     """Return whether the region's own machines run the global database."""
     return ClusterMember.objects.filter(cluster="", node_id__in=region.nodes.values("node_id")).exists()
+
+
+def _added_clusters() -> list[str]:
+    return list(Region.objects.exclude(cluster="").order_by("cluster").values_list("cluster", flat=True))
 
 
 def _has_site(region: Region) -> bool:

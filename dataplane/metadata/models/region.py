@@ -23,6 +23,8 @@ class RegionLabelRow(models.Model):
     name = models.TextField()
     first_name = models.TextField(db_default="")
     """The name with which this database began, if the region has been renamed since."""
+    superseded = models.JSONField(db_default=[])
+    """The generations of the global database that a promotion has replaced, to which the region must not go back."""
 
     class Meta:
         db_table = "region_label"
@@ -49,6 +51,8 @@ class GlobalCopyRow(models.Model):
     confirmed_at = models.DateTimeField(null=True)
     """When the copy was last known to have all changes."""
     expires_at = models.DateTimeField(null=True)
+    as_of = models.DateTimeField(null=True)
+    """The instant that the rows show, by the clock of the global database. It orders the copies of all regions."""
 
     class Meta:
         db_table = "global_copy"

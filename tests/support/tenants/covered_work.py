@@ -104,6 +104,7 @@ EXEMPT_COMMANDS: Final = {
     "It needs a restored global database, and compares all buckets of the region by design.": "buckets_reclaim",
     "It needs a deleted region, and writes only that region's nodes and stores.": "regions_reinstate",
     "It pauses a running region, and reads every stored policy by design.": "regions_rename",
+    "It loads the whole global database by design.": "regions_promote",
     "It creates a temporary tenant and sends S3 requests, which are both measured.": "smoke speedtest",
 }
 """Commands that open no database need no entry, and neither do those of Django."""
@@ -121,7 +122,8 @@ JOBS: Final = (
     "packing packing-backlog personaldb-projections rebalance recheck-lost-versions recovery-window relation-writers "
     "replication report-client-load report-healing retired-blobs scrub see-regions see-stores server-key "
     "server-key-uses show-lost-stores statistics storage-classes text-indexes tier-scrub usage "
-    "usage-report vectors watch-regions watch-stores watch-drives trim-heap mirrors state-watch measure-resources"
+    "usage-report vectors watch-regions watch-promotions watch-stores watch-drives trim-heap mirrors state-watch "
+    "measure-resources"
 )
 EXEMPT_JOBS: Final = {
     _CLUSTER: (

@@ -1,0 +1,65 @@
+"""Takes over the encryption keys and the tenants that objects written under a superseded database need."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import datetime
+
+from anvil_durability.promotion import row_edits
+from anvil_durability.promotion.comparison import Row, base_ids, former_rows
+from anvil_durability.promotion.row_merge import Outcome, outcome_of
+from control.models import Bucket, DeletedName, EncryptionKey, EncryptionKeyVersion, Tenant
+
+
+def rescue(*, has_base: bool) -> Iterator[tuple[str, Outcome]]:
+    """Yield a description of each row that was needed. One that has been deleted here comes back disabled."""
+    buckets = set(Bucket.objects.values_list("pk", flat=True))
+    keys = {str(pk) for pk in EncryptionKey.objects.values_list("pk", flat=True)}
+    tenants = set(Tenant.objects.values_list("pk", flat=True))
+    old_keys, old_tenants = base_ids(EncryptionKey), base_ids(Tenant)
+    with_data = {row["tenant_id"] for row in former_rows(Bucket) if row["id"] not in buckets}
+    missing = [row for row in former_rows(EncryptionKey) if row["id"] not in keys]
+    needed = [row for row in missing if row["id"] not in old_keys or row["tenant_id"] in with_data]
+    for tenant_id in sorted({*with_data, *(row["tenant_id"] for row in needed)} - tenants):
+        [row] = former_rows(Tenant, id=tenant_id)
+        is_new = has_base and tenant_id not in old_tenants
+        yield _adopt_tenant(row if is_new else row | {"enabled": False, "disabled_by": ""})
+    for row in needed:
+        is_new = has_base and row["id"] not in old_keys
+        yield _adopt_key(row if is_new else row | {"enabled": False, "released_in": []})
+    yield from _adopt_versions({row["id"] for row in needed})
+
+
+def _adopt_tenant(row: Row) -> tuple[str, Outcome]:
+    """Insert a tenant without its apps. Rules and ACLs name tenants, so it never gets a name that another has had."""
+    is_taken = DeletedName.objects.filter(kind="tenant", name=row["name"]).exists()
+    if not is_taken and row_edits.insert(Tenant, row):
+        return f"tenant {row['name']}, without its apps", Outcome.APPLIED
+    name = f"{row['name'][:45]}-{row['id']}"
+    is_adopted = row_edits.insert(Tenant, row | {"name": name, "email": ""})
+    return f"tenant {row['name']}, as {name} and without its apps", outcome_of(is_adopted)
+
+
+def _adopt_key(row: Row) -> tuple[str, Outcome]:
+    """Insert a key. Objects name it by its ID, so it can take another name if both sides have created one."""
+    if row_edits.insert(EncryptionKey, row):
+        return f"encryption key {row['name']} ({row['id']})", Outcome.APPLIED
+    name = f"{row['name'][:119]}-{row['id'][:8]}"
+    is_adopted = row_edits.insert(EncryptionKey, row | {"name": name})
+    return f"encryption key {row['name']} ({row['id']}), as {name}", outcome_of(is_adopted)
+
+
+def _adopt_versions(adopted_keys: set[str]) -> Iterator[tuple[str, Outcome]]:
+    vault_keys = {str(pk): name for pk, name in EncryptionKey.objects.values_list("pk", "vault_key")}
+    versions = EncryptionKeyVersion.objects.values_list("key_id", "number", "created_at")
+    created = {(str(key_id), number): at for key_id, number, at in versions}
+    former_keys = {row["id"]: row for row in former_rows(EncryptionKey)}
+    for row in former_rows(EncryptionKeyVersion):
+        key = former_keys[row["key_id"]]
+        is_present = created.get((key["id"], row["number"])) == datetime.fromisoformat(row["created_at"])
+        if key["id"] not in vault_keys or is_present:
+            continue
+        # All versions of a key must be wrapped in the same way.
+        is_adopted = vault_keys[key["id"]] == key["vault_key"] and row_edits.insert(EncryptionKeyVersion, row)
+        if not is_adopted or key["id"] not in adopted_keys:
+            yield f"version {row['number']} of the encryption key {key['name']} ({key['id']})", outcome_of(is_adopted)
