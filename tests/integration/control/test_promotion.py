@@ -155,7 +155,7 @@ def test_keys_that_either_side_has_revoked_stay_revoked(fork: Fork, tenant: Tena
         credentials.set_enabled(keys["enabled"], enabled=True, **BY)
         credentials.delete(keys["deleted"], **BY)
         for name in ("contested", "here", "reset"):
-            secret = credentials.reset_secret(keys[name], key_ring=RING, **BY).client_secret
+            secret = credentials.reset_secret(keys[name], key_ring=RING, **BY).secret_key
         apps.delete(keys["gone"].app, **BY)
         grants.revoke(keys["kept"].app, action="*", resource="*", **BY)
         tenants.delete(other, **BY)
@@ -309,7 +309,7 @@ def test_the_encryption_keys_of_both_sides_stay_readable(fork: Fork, tenant: Ten
 def test_a_restored_database_neither_deletes_nor_sets_old_secrets(fork: Fork, tenant: Tenant) -> None:
     reset, disabled = new_key(tenant, "reset"), new_key(tenant, "disabled")
     older = dump_database(fork.former.global_url)
-    secret = credentials.reset_secret(reset, key_ring=RING, **BY).client_secret
+    secret = credentials.reset_secret(reset, key_ring=RING, **BY).secret_key
     new_key(tenant, "later")
     fork.promote()
     restore_database(fork.former.global_url, older)
