@@ -2,22 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
-import psycopg
 import pytest
 from botocore.exceptions import ClientError
 
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.membership import HomeFiles
-from anvil_durability.databases.postgres import GLOBAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from anvil_durability.node_state.primary_store import find_layout
 from tests.integration.node.test_cut_off_region import works
-from tests.support.cluster.added_regions import Site, sites
+from tests.support.cluster.added_regions import Site, backdate_reports, query, sites
 from tests.support.node_process import READY_SECONDS
 from tests.support.waiting import wait_until
 
@@ -58,18 +57,9 @@ def await_link(site: Site, credentials: dict[str, str], bucket: str) -> None:
     wait_until(creates_bucket, "the region reaches the global database", READY_SECONDS, 0.2)
 
 
-def in_global_database(home: Site, statement: str) -> list[Any]:
-    socket_dir = running_socket_dir(find_layout(home.stores).postgres)
-    assert socket_dir is not None
-    with psycopg.connect(socket_url(socket_dir, GLOBAL_DATABASE)) as connection:
-        return connection.execute(statement).fetchall()
-
-
-def fall_silent(home: Site, region: Site) -> None:
-    region.stop()
-    added = "region_id IN (SELECT id FROM control_region WHERE cluster <> '')"
-    for table, column in (("control_store", "last_seen_at"), ("control_node", "started_at")):
-        in_global_database(home, f"UPDATE {table} SET {column} = now() - interval '1 hour' WHERE {added} RETURNING id")
+def fall_silent(home: Site, europe: Site) -> None:
+    europe.stop()
+    backdate_reports(find_layout(home.stores), "europe")
 
 
 def test_a_region_is_added_and_serves_without_the_first(regions: list[Site]) -> None:
@@ -149,6 +139,20 @@ def test_keys_and_certificates_are_replaced_in_both_regions(regions: list[Site])
     await_link(europe, home.credentials, "after")
 
 
+def await_rewrapping(site: Site) -> None:
+    """Wait until the region no longer needs the old server key, without the hour before the pass that verifies it."""
+
+    def has_state(state: str) -> bool:
+        return bool(json.loads(site.run("admin", "server-key", "status", "--format", "json").stdout)["state"] == state)
+
+    wait_until(lambda: has_state("waiting-to-verify"), "everything is rewrapped", READY_SECONDS, 1)
+    skip_hour = "UPDATE lease SET cursor['not_before'] = '0' WHERE name = 'server-key-rewrap' RETURNING name"
+    assert query(find_layout(site.stores), REGIONAL_DATABASE, skip_hour)
+    site.stop()
+    site.serve()
+    wait_until(lambda: has_state("complete"), "the rewrapping is verified", READY_SECONDS, 1)
+
+
 @pytest.mark.long
 def test_the_server_key_is_rotated_in_the_order_of_the_manual(regions: list[Site]) -> None:
     home, europe, _ = regions
@@ -168,6 +172,15 @@ def test_the_server_key_is_rotated_in_the_order_of_the_manual(regions: list[Site
             in_europe = europe.app(home.credentials).with_key(key)
             assert in_europe.s3().get_object(Bucket="photos", Key="cat")["Body"].read() == BODY
             site.app(home.credentials).client("iam").delete_access_key(AccessKeyId=key["AccessKeyId"])
+
+    for site in (home, europe):
+        await_rewrapping(site)
+    for site in (home, europe):
+        site.stop()
+        site.environment[f"{prefix}PREVIOUS_KEYS"] = f"2027:{new}"
+        site.serve()
+    await_link(europe, home.credentials, "after-retirement")
+    assert read(europe, home.credentials) == BODY
 
     europe.stop()
     home.stop()
@@ -259,4 +272,7 @@ def test_a_lost_database_is_recovered_from_a_snapshot(regions: list[Site], lost:
     site.serve()
     await_link(europe, credentials, "after")
     assert read(europe, credentials) == BODY
-    wait_until(lambda: len(in_global_database(home, "SELECT FROM control_clustermember")) == 2, "both have registered")
+    layout = find_layout(home.stores)
+    wait_until(
+        lambda: len(query(layout, GLOBAL_DATABASE, "SELECT FROM control_clustermember")) == 2, "both have registered"
+    )

@@ -21,7 +21,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from tests.model.driver import run, shrink
+from tests.model.regions import driver as regions
 from tests.model.steps import KINDS, Step, Trait, draw_steps, draw_steps_around, parse_steps
+from tests.support.cluster.distant_regions import why_no_regions
 from tests.support.crashes.crashable_drive import FILE_SYSTEMS
 from tests.support.crashes.termination import termination_as_interrupt
 from tests.support.crashes.volatile_drive import why_not_volatile
@@ -30,7 +32,7 @@ from tests.support.temporary_files import fastest_directory
 
 def _steps(text: str) -> list[Step]:
     try:
-        return parse_steps(text)
+        return parse_steps(text, KINDS | regions.KINDS)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
 
@@ -49,12 +51,15 @@ def _minutes(text: str) -> float:
 
 def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="python -m tests.model", description=__doc__, epilog=f"The steps are {', '.join(KINDS)}."
+        prog="python -m tests.model",
+        description=__doc__,
+        epilog=f"The steps are {', '.join(KINDS)}. Those of two regions are {', '.join(regions.KINDS)}.",
     )
     parser.add_argument(
         "--on",
-        choices=(*FILE_SYSTEMS, "cluster"),
-        help="one node with this file system, or three machines; default: the seed chooses a file system, or ext4",
+        choices=(*FILE_SYSTEMS, "cluster", "regions"),
+        help="one node with this file system, three machines, or two regions of one machine; "
+        "default: the seed chooses a file system, or ext4",
     )
     given = parser.add_mutually_exclusive_group()
     given.add_argument(
@@ -72,11 +77,17 @@ def _parse_arguments() -> argparse.Namespace:
         parser.error("MINUTES applies only to new seeds. Omit it to use --seed or --steps.")
     if arguments.around and arguments.steps:
         parser.error("--around applies only to seeds. Omit it to use --steps.")
-    if arguments.on == "cluster" and arguments.shrink_minutes:
-        parser.error("A concurrent run cannot be shrunk. Omit --shrink-minutes or --on cluster.")
+    if arguments.on in ("cluster", "regions") and arguments.shrink_minutes:
+        parser.error(f"A concurrent run cannot be shrunk. Omit --shrink-minutes or --on {arguments.on}.")
+    if arguments.on == "regions" and arguments.around:
+        parser.error("--around does not apply to regions. Name their steps with --steps.")
     excluded = Trait.ONE_NODE if arguments.on == "cluster" else Trait.THREE_MACHINES
     for step in arguments.steps or arguments.around or ():
-        if excluded in KINDS[step.name].traits:
+        if step.name not in (regions.KINDS if arguments.on == "regions" else KINDS):
+            parser.error(
+                f"The step {step.name} runs only {'without' if arguments.on == 'regions' else 'with'} --on regions."
+            )
+        if arguments.on != "regions" and excluded in KINDS[step.name].traits:
             parser.error(
                 f"The step {step.name} runs only {'without' if arguments.on == 'cluster' else 'with'} --on cluster."
             )
@@ -87,7 +98,10 @@ def _attempt(setup: str, steps: Sequence[Step], *, keeps_logs: bool = True) -> t
     """Return the steps that have begun, and the failure if there was one."""
     directory, done, failure = Path(tempfile.mkdtemp(prefix="anvil-model-")), [], None
     try:
-        run(directory, setup, steps, done)
+        if setup == "regions":
+            regions.run(directory, steps, done)
+        else:
+            run(directory, setup, steps, done)
     except KeyboardInterrupt:
         sys.exit(f"The run was interrupted. The logs are in {directory}.")
     except Exception as error:
@@ -122,13 +136,15 @@ def main() -> int:
     arguments = _parse_arguments()
     tempfile.tempdir = os.environ["TMPDIR"] = str(fastest_directory())
     with tempfile.TemporaryDirectory() as directory:
-        if reason := why_not_volatile(Path(directory)):
+        if reason := why_no_regions() if arguments.on == "regions" else why_not_volatile(Path(directory)):
             sys.exit(f"The model test cannot run here: {reason}.")
     began, passed = time.monotonic(), 0
     while not passed or time.monotonic() - began < arguments.minutes * 60:
         seed = arguments.seed or secrets.token_hex(4)
         setup = arguments.on or FILE_SYSTEMS[0 if arguments.steps else sum(seed.encode()) % len(FILE_SYSTEMS)]
-        if arguments.around:
+        if setup == "regions":
+            steps = arguments.steps or regions.draw_steps(seed)
+        elif arguments.around:
             steps = draw_steps_around(seed, [step.name for step in arguments.around], is_concurrent=setup == "cluster")
         else:
             steps = arguments.steps or draw_steps(seed, is_concurrent=setup == "cluster")

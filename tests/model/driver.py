@@ -16,7 +16,7 @@ from tests.model.fault_steps import CLOCK_JUMP_SECONDS
 from tests.model.observation import call
 from tests.model.reference import BUCKETS, LAKE, REPLICATED, TABLE
 from tests.model.single_node import SingleNode
-from tests.model.steps import KINDS, Step, Trait
+from tests.model.steps import KINDS, Step, Trait, each_step
 from tests.model.three_machines import ThreeMachines
 from tests.model.world import World
 from tests.support.iceberg import ORDERS, Catalog
@@ -55,14 +55,7 @@ def new_world(directory: Path, setup: str, *, on_last_release: bool = False) -> 
 def run(directory: Path, setup: str, steps: Sequence[Step], done: list[Step] | None = None) -> None:
     """Run the steps, and then delete everything. `done` receives each step when it begins."""
     with new_world(directory, setup, on_last_release=any(step.name == "upgrade" for step in steps)) as world:
-        for number, step in enumerate(steps, 1):
-            if done is not None:
-                done.append(step)
-            try:
-                take(world, step)
-            except Exception as error:
-                error.add_note(f"Step {number} of {len(steps)} has failed: {step}")
-                raise
+        each_step(steps, lambda step: take(world, step), done)
         began = time.monotonic()
         delete_everything(world)
         print(f"  all space has returned ({time.monotonic() - began:.0f} s)", flush=True)

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import enum
 import random
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -171,12 +171,24 @@ def with_clients(names: Sequence[str], chance: random.Random) -> list[Step]:
     return [Step(name, chance.randrange(10_000)) for name in generate()]
 
 
-def parse_steps(text: str) -> list[Step]:
+def parse_steps(text: str, names: Collection[str] = KINDS) -> list[Step]:
     """Parse steps such as `put:17 pack`. The seed defaults to 0."""
     words = [word.partition(":") for word in text.split() or [""]]
     for name, colon, seed in words:
-        if name not in KINDS or not (seed or "0").isdecimal():
+        if name not in names or not (seed or "0").isdecimal():
             raise ValueError(
-                f"{name + colon + seed!r} is not a step. Write NAME or NAME:NUMBER, with one of: {', '.join(KINDS)}"
+                f"{name + colon + seed!r} is not a step. Write NAME or NAME:NUMBER, with one of: {', '.join(names)}"
             )
     return [Step(name, int(seed or 0)) for name, _, seed in words]
+
+
+def each_step(steps: Sequence[Step], take: Callable[[Step], None], done: list[Step] | None) -> None:
+    """Take the steps, and name the one that fails. `done` receives each step when it begins."""
+    for number, step in enumerate(steps, 1):
+        if done is not None:
+            done.append(step)
+        try:
+            take(step)
+        except Exception as error:
+            error.add_note(f"Step {number} of {len(steps)} has failed: {step}")
+            raise

@@ -15,6 +15,7 @@ import uuid
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
+from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, quote
 from xml.etree import ElementTree
@@ -53,7 +54,7 @@ class App:
     tls: ssl.SSLContext | None = None
     """The context for raw requests to an HTTPS URL."""
 
-    def client(self, service: str) -> Any:
+    def client(self, service: str, authority_file: Path | None = None) -> Any:
         """A boto3 client of another service than S3."""
         return boto3.client(
             service,
@@ -62,6 +63,7 @@ class App:
             aws_access_key_id=self.access_key or None,
             aws_secret_access_key=self.secret_key or None,
             aws_session_token=self.session_token or None,
+            verify=authority_file and str(authority_file),
             config=Config(retries={"max_attempts": 0}),
         )
 

@@ -8,6 +8,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import psycopg
+
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.storage_layout import StorageLayout
 from tests.support.cluster.enrollment import app_at
 from tests.support.cluster.loopback_machine import Machine
 from tests.support.node_process import read_credentials
@@ -55,3 +59,18 @@ def sites(directory: Path, count: int, drives: int = 1) -> Iterator[list[Site]]:
     finally:
         for site in reversed(found):
             site.stop()
+
+
+def query(layout: StorageLayout, database: str, statement: str, *values: str) -> list[Any]:
+    socket_dir = running_socket_dir(layout.postgres)
+    assert socket_dir is not None
+    with psycopg.connect(socket_url(socket_dir, database)) as connection:
+        return connection.execute(statement, values or None).fetchall()
+
+
+def backdate_reports(layout: StorageLayout, region: str) -> None:
+    """Make the global database, which runs in `layout`, say that the region has been silent for an hour."""
+    rows = "region_id = (SELECT id FROM control_region WHERE name = %s)"
+    for table, column in (("control_store", "last_seen_at"), ("control_node", "started_at")):
+        statement = f"UPDATE {table} SET {column} = now() - interval '1 hour' WHERE {rows} RETURNING id"
+        query(layout, GLOBAL_DATABASE, statement, region)

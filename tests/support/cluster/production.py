@@ -119,9 +119,12 @@ class ClusterMachine:
     def anvil(self, arguments: str, *, check: bool = True) -> subprocess.CompletedProcess[str]:
         return self.run(f"STORAGE_PATH=/mnt/disk{{1...4}} anvil {arguments}", check=check)
 
+    @property
+    def is_running(self) -> bool:
+        return self._process is not None and self._process.poll() is None
+
     def require_running(self) -> None:
-        assert self._process is not None
-        assert self._process.poll() is None, f"{self.host.name} has exited:\n{self.log.read_text()[-4000:]}"
+        assert self.is_running, f"{self.host.name} has exited:\n{self.log.read_text()[-4000:]}"
 
     @property
     def member(self) -> Member:
