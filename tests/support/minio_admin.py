@@ -21,7 +21,7 @@ def attempt(caller: App, path: str, body: Any = None, /, **query: str) -> tuple[
     route, data = BY_PATH[path], b"" if body is None else json.dumps(body).encode()
     if route.sealed_request:
         data = seal_body(caller.secret_key, data, SealAlgorithm.PBKDF2_AES_GCM)
-    headers = {"x-anvil-sealed-kind": "2"}
+    headers = {"x-anvil-sealed-kind": "2", "content-type": "application/octet-stream"}
     reply = caller.raw(route.method, f"/minio/admin/v3/{path}", urlencode(query), headers=headers, body=data)
     data = open_body(caller.secret_key, reply.body) if route.sealed_response and reply.status == 200 else reply.body
     return reply.status, json.loads(data) if data else None

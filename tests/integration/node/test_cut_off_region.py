@@ -62,7 +62,7 @@ def usable_seconds(regional_url: str) -> float:
 
 
 def await_copy(node: Node) -> None:
-    pattern = rb'anvil_global_copy_timestamp_seconds\{region="\w+"\} [1-9]'
+    pattern = rb'anvil_global_copy_timestamp_seconds\{region="[\w-]+"\} [1-9]'
     wait_until(lambda: re.search(pattern, node.get("/metrics")[1]), "the region has a copy")
 
 
