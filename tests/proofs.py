@@ -51,7 +51,7 @@ PROOFS = {
     "rolling-upgrade": Proof(
         "Upgrade three nodes of the last release, or of FROM, in turn under load", _pytest("upgrade/rolling_upgrade")
     ),
-    "regions": Proof("Cut and fail over two regions that are 80 ms apart", _pytest("cluster/regions")),
+    "regions": Proof("Cut and fail over two regions 80 ms apart, beside MinIO", _pytest("cluster/regions")),
     "postgres-builds": Proof(
         "Move a node's data between the wheel's PostgreSQL and conda-forge's",
         "-m pytest -q tests/upgrade/test_postgres_builds.py",

@@ -120,6 +120,7 @@ def minio_server(
     *,
     drives: Sequence[str] = ("data",),
     executable: str = "",
+    address: str = "127.0.0.1",
 ) -> Iterator[OtherStore]:
     """Run MinIO on `drives` in the directory, with versioning and object lock. `settings` are MINIO_* variables.
 
@@ -128,7 +129,7 @@ def minio_server(
     [port] = free_ports(1)
     if authority is not None:
         certificates = directory / ".minio" / "certs"
-        authority.issue(certificates)
+        authority.issue(certificates, "localhost", address)
         (certificates / "tls.crt").rename(certificates / "public.crt")
         (certificates / "tls.key").rename(certificates / "private.key")
     environment = {
@@ -140,9 +141,9 @@ def minio_server(
         "MINIO_CI_CD": "on",  # accepts a drive on the root file system and reserves less memory
         **(settings or {}),
     }
-    url = f"{'https' if authority else 'http'}://127.0.0.1:{port}"
+    url = f"{'https' if authority else 'http'}://{address}:{port}"
     store = OtherStore(url, environment["MINIO_ROOT_USER"], environment["MINIO_ROOT_PASSWORD"])
-    command = [executable or program("minio"), "server", "--quiet", "--address", f"127.0.0.1:{port}"]
+    command = [executable or program("minio"), "server", "--quiet", "--address", f"{address}:{port}"]
     command += [str(directory / each) for each in drives]
     with running(
         command, environment, directory / "minio.log", lambda: _answers(f"{store.url}/minio/health/cluster", authority)
