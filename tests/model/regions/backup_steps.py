@@ -27,7 +27,7 @@ def restore(world: World, chance: random.Random) -> None:
     region = chance.choice(deployment.regions)
     backup, survivor = _choose_backup(world, region, chance), deployment.other(region)
     with world.traffic(chance, survivor):
-        region.destroy()
+        deployment.destroy(region)
         if region is deployment.added:
             _restore_added_region(world, backup)
         else:
@@ -45,7 +45,7 @@ def restore_both(world: World, chance: random.Random) -> None:
     deployment = world.deployment
     older, newer = sorted((_choose_backup(world, each, chance) for each in deployment.regions), key=world.backups.index)
     for region in deployment.regions:
-        region.destroy()
+        deployment.destroy(region)
     deployment.first, deployment.added = deployment.named(newer.region), deployment.named(older.region)
     _restore_first_region(world, newer)
     _restore_added_region(world, older)
@@ -77,7 +77,6 @@ def _choose_backup(world: World, region: Region, chance: random.Random) -> Backu
 
 def _restore_first_region(world: World, backup: Backup) -> None:
     region = world.deployment.first
-    region.machine.configure({"ANVIL_SECRET_ENCRYPTION_KEY": world.deployment.server_key, "REGION": region.name})
     region.initialize()
     _restore(world, region, backup)
 

@@ -60,10 +60,6 @@ class Region:
         wait_until(lambda: not self.machine.is_running, f"{self.name} has stopped", READY_SECONDS)
         self.stop(kills=True)
 
-    def destroy(self) -> None:
-        self.stop(kills=True)
-        self.machine.empty_drives()
-
 
 class Deployment:
     def __init__(self, directory: Path, stack: ExitStack) -> None:
@@ -71,7 +67,7 @@ class Deployment:
         self.first, self.added = Region("us-east-1", home), Region("europe", europe)
         """The region that runs the global database, and the other one. They can change places."""
         self.regions = (self.first, self.added)
-        self.server_key = self.first.machine.layout.secret_encryption_key.read_text().strip()
+        self._server_key = self.first.machine.layout.secret_encryption_key.read_text().strip()
         self.is_cut = False
         self._cut = stack.enter_context(ExitStack())
 
@@ -93,6 +89,12 @@ class Deployment:
     def mend(self) -> None:
         self._cut.close()
         self.is_cut = False
+
+    def destroy(self, region: Region) -> None:
+        """Leave the region with empty drives, and with the options that its restore needs."""
+        region.stop(kills=True)
+        region.machine.empty_drives()
+        region.machine.configure({"ANVIL_SECRET_ENCRYPTION_KEY": self._server_key, "REGION": region.name})
 
     def skip_silence(self) -> None:
         """Skip the minutes for which the added region must be silent before it counts as lost."""
