@@ -10,7 +10,7 @@ from anvil_durability.promotion import policy_texts, row_edits, row_merge
 from anvil_durability.promotion.comparison import Change, former_rows
 from anvil_durability.promotion.row_merge import Outcome, outcome_of
 from anvil_durability.promotion.subjects import Aspect, Fate, Rule
-from control.models import Bucket, BucketDocument
+from control.models import Bucket, BucketDocument, Region
 from control.services.buckets import bucket_phases
 from control.services.buckets.unclaimed_buckets import PRIVATE_SETTINGS
 from control.services.origin import AuditOrigin
@@ -23,11 +23,16 @@ _PROTECTING: Final = (*PRIVATE_SETTINGS, DocumentKind.ENCRYPTION)
 
 
 def merge_bucket(change: Change, region: str, origin: AuditOrigin) -> Outcome:
-    """Delete a bucket only if this node's `region` confirms that it has deleted it."""
+    """Delete a bucket only if its region confirms that it is empty. `region` is this node's."""
     if change.theirs is not None:
         return _mark_changed(change.row["id"], row_merge.merge(change))
-    bucket = Bucket.objects.select_for_update(of=("self",)).filter(pk=change.row["id"], region__name=region).first()
-    if bucket is None or not BucketStateRow.objects.filter(pk=bucket.pk, deleted=True).exists():
+    bucket = Bucket.objects.select_for_update(of=("self",)).get(pk=change.row["id"])
+    if bucket.region.name != region:
+        if not former_rows(Region, id=bucket.region_id):  # The bucket went with a region that was given up.
+            return Outcome.NOT_APPLIED
+        bucket_phases.begin_delete(bucket, origin=origin)  # Its region finishes that.
+        return Outcome.APPLIED
+    if not BucketStateRow.objects.filter(pk=bucket.pk, deleted=True).exists():
         return Outcome.NOT_APPLIED
     bucket_phases.forget(bucket, origin=origin)
     return Outcome.APPLIED

@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from django.db import connection
@@ -27,8 +27,9 @@ _CREATE: Final = """
     """
 _HASH: Final = "left(encode(sha256(convert_to(value::text, 'UTF8')), 'hex'), 16)"
 _BASE: Final = "SELECT table_name, key, digests FROM control_promotedrow WHERE generation = {}"
+_GIVEN_ROWS: Final = "jsonb_array_elements(%(rows)s) AS given"
 _CHANGES: Final = """
-    SELECT base.digests, theirs.state, theirs.digests, ours.state, ours.digests
+    SELECT key, base.digests, theirs.state, theirs.digests, ours.state, ours.digests
     FROM (SELECT key, digests FROM base_row WHERE table_name = '{table}') base
         FULL JOIN (SELECT key, state, {digests} AS digests FROM former_row WHERE table_name = '{table}') theirs
             USING (key)
@@ -43,10 +44,15 @@ class Change(NamedTuple):
     theirs: Row | None
     """The row of the superseded database, or None if that has deleted it."""
     ours: Row | None
-    is_new: bool
-    """Whether the row did not exist at the promotion."""
+    key: list[Any]
+    base: Row | None
+    """The hashes of the row's columns at the promotion, or None if it did not exist."""
     changed_there: frozenset[str]
     changed_here: frozenset[str]
+
+    @property
+    def is_new(self) -> bool:
+        return self.base is None
 
     @property
     def row(self) -> Row:
@@ -60,6 +66,21 @@ def record_base(generation: int) -> None:
             "INSERT INTO control_promotedrow (generation, table_name, key, digests) "
             f"SELECT {generation:d}, '{subject.table}', key, {_digests(subject)} FROM ({_rows(subject)}) AS r"
         )
+
+
+def replace_base_rows(generation: int, rows: Sequence[tuple[str, list[Any], Row | None]]) -> None:
+    """Replace the hashes of some rows, each given with its table and key. None stands for a row that did not exist."""
+    parameters = {"generation": generation, "rows": Jsonb(rows)}
+    _run(
+        f"DELETE FROM control_promotedrow USING {_GIVEN_ROWS} "
+        "WHERE (generation, table_name, key) = (%(generation)s, given ->> 0, given -> 1)",
+        parameters,
+    )
+    _run(
+        "INSERT INTO control_promotedrow (generation, table_name, key, digests) "
+        f"SELECT %(generation)s, given ->> 0, given -> 1, given -> 2 FROM {_GIVEN_ROWS} WHERE given -> 2 <> 'null'",
+        parameters,
+    )
 
 
 def fetch(former: Connection) -> None:
@@ -87,9 +108,9 @@ def fetch_base(generation: int, source: Connection | None) -> bool:
 
 def changes(subject: Subject) -> Iterator[Change]:
     query = _CHANGES.format(table=subject.table, digests=_digests(subject), rows=_rows(subject))
-    for base, theirs, their_digests, ours, our_digests in _run(query):
+    for key, base, theirs, their_digests, ours, our_digests in _run(query):
         changed = (_differing(base, their_digests), _differing(base, our_digests))
-        yield Change(subject, theirs, ours, base is None, *changed)
+        yield Change(subject, theirs, ours, key, base, *changed)
 
 
 def former_rows(model: type[Model], **values: object) -> list[Row]:

@@ -8,16 +8,15 @@ from datetime import datetime
 from anvil_durability.promotion import row_edits
 from anvil_durability.promotion.comparison import Row, base_ids, former_rows
 from anvil_durability.promotion.row_merge import Outcome, outcome_of
-from control.models import Bucket, DeletedName, EncryptionKey, EncryptionKeyVersion, Tenant
+from control.models import Bucket, DeletedName, EncryptionKey, EncryptionKeyVersion, Region, Tenant
 
 
 def rescue(*, has_base: bool) -> Iterator[tuple[str, Outcome]]:
     """Yield a description of each row that was needed. One that has been deleted here comes back disabled."""
-    buckets = set(Bucket.objects.values_list("pk", flat=True))
     keys = {str(pk) for pk in EncryptionKey.objects.values_list("pk", flat=True)}
     tenants = set(Tenant.objects.values_list("pk", flat=True))
     old_keys, old_tenants = base_ids(EncryptionKey), base_ids(Tenant)
-    with_data = {row["tenant_id"] for row in former_rows(Bucket) if row["id"] not in buckets}
+    with_data = _tenants_of_unclaimed_buckets()
     missing = [row for row in former_rows(EncryptionKey) if row["id"] not in keys]
     needed = [row for row in missing if row["id"] not in old_keys or row["tenant_id"] in with_data]
     for tenant_id in sorted({*with_data, *(row["tenant_id"] for row in needed)} - tenants):
@@ -28,6 +27,14 @@ def rescue(*, has_base: bool) -> Iterator[tuple[str, Outcome]]:
         is_new = has_base and row["id"] not in old_keys
         yield _adopt_key(row if is_new else row | {"enabled": False, "released_in": []})
     yield from _adopt_versions({row["id"] for row in needed})
+
+
+def _tenants_of_unclaimed_buckets() -> set[int]:
+    """A bucket that was deleted here was empty, unless it went with its region, whose ID is never used again."""
+    present, regions = (set(model.objects.values_list("pk", flat=True)) for model in (Bucket, Region))
+    old = base_ids(Bucket)
+    missing = (row for row in former_rows(Bucket) if row["id"] not in present)
+    return {row["tenant_id"] for row in missing if row["id"] not in old or row["region_id"] not in regions}
 
 
 def _adopt_tenant(row: Row) -> tuple[str, Outcome]:

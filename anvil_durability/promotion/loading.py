@@ -87,7 +87,10 @@ def promote(handover: Handover, after: int, origin: AuditOrigin) -> Promotion:
     with _locked_copy() as (copy, state):
         with fence.connect(handover.urls[GLOBAL_ALIAS]) as target:
             if fence.is_in_use(target):
-                return _earlier_attempt(target, after)
+                earlier = _earlier_attempt(target, after)
+                if not handover.cluster:  # A cluster follows its promotion by itself.
+                    _require_same_copy(earlier, copy, state)
+                return earlier
         migrate(handover.urls)
         with transaction.atomic():
             _load_tables(copy)
@@ -111,6 +114,16 @@ def _earlier_attempt(target: Any, after: int) -> Promotion:
         if last is not None and last.database_id == read_database_id() and last.generation > after:
             return last
     raise Conflict(f"The database {target.info.dbname!r} is already in use. A promotion needs an empty one.")
+
+
+def _require_same_copy(earlier: Promotion, copy: Any, state: transfer.CopyState) -> None:
+    """Refuse an interrupted promotion after which the region has gone on with the former database."""
+    is_followed = any(each.generation == earlier.generation for each in fence.promotions_in(copy))
+    if not is_followed and state.token != earlier.copy_token:
+        raise Conflict(
+            f"The database holds the promotion of an older copy, from {earlier.copied_at:%Y-%m-%d %H:%M} UTC. Pass an "
+            "empty one as --database-url."
+        )
 
 
 def _load_tables(copy: Any) -> None:

@@ -5,7 +5,8 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 import psycopg
@@ -15,9 +16,18 @@ from django.db.models.functions import Now
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.rows.tables import columns_of, dump_table, load
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
-from anvil_durability.promotion import bucket_merge, comparison, fence, key_rescue, relation_merge, row_merge
+from anvil_durability.promotion import (
+    bucket_merge,
+    comparison,
+    fence,
+    key_rescue,
+    merged_states,
+    relation_merge,
+    row_merge,
+)
 from anvil_durability.promotion.comparison import Change
 from anvil_durability.promotion.merge_report import ACTION, MergeReport
+from anvil_durability.promotion.namesakes import Namesakes
 from anvil_durability.promotion.row_merge import Outcome
 from anvil_durability.promotion.subjects import SUBJECTS, Subject
 from anvil_durability.snapshots.introspection import has_table
@@ -38,6 +48,11 @@ logger = logging.getLogger("anvil_durability.promotion.rejoining")
 _ATTEMPTS: Final = 5
 _CONCURRENT_CHANGE: Final = (psycopg.errors.SerializationFailure, psycopg.errors.DeadlockDetected)
 _CONNECT_SECONDS: Final = 3
+# The lock takes no snapshot, so a merge sees all of the one for which it has waited. A cut must not leave it held.
+_BEGIN_MERGE: Final = """
+    SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SET LOCAL idle_in_transaction_session_timeout = '5min';
+    LOCK TABLE control_promotedrow IN SHARE ROW EXCLUSIVE MODE
+    """
 _KNOWS_REGION: Final = """
     SELECT FROM control_region WHERE database_id = %(id)s
     UNION ALL SELECT FROM control_formerregion WHERE database_id = %(id)s
@@ -57,6 +72,14 @@ class _Fork(NamedTuple):
         return self.theirs[-1].cluster if self.theirs else self.ours.former_cluster
 
 
+class _Source(NamedTuple):
+    """A superseded database, or a copy of one."""
+
+    database: Connection
+    as_of: datetime
+    is_copy: bool
+
+
 def merge_database(former: Connection, region: str, origin: AuditOrigin) -> None:
     """Merge a fenced database, unless that has been done. `region` is this node's."""
     with fence.merging(former) as is_due, using(Source.ORIGINAL):
@@ -64,18 +87,19 @@ def merge_database(former: Connection, region: str, origin: AuditOrigin) -> None
             return
         fork = _find_fork(former)
         _copy_audit_trail(former)
-        _merge(former, fork, region, origin, is_copy=False)
+        [(now,)] = former.execute("SELECT clock_timestamp()")
+        _merge(_Source(former, now, is_copy=False), fork, region, origin)
         hit("promotion.merged")
 
 
 def merge_copy(region: str) -> None:
-    """Merge the region's copy before it is replaced, if it has heard more than that of the promoted region had."""
+    """Merge the region's copy before it is replaced, if it has heard more than the global database has."""
     if not Promotion.objects.exists():
         return
     with _connect_like(connections[REGIONAL_ALIAS]) as copy, copy.transaction():
         found = copy.execute("SELECT as_of FROM global_copy WHERE as_of IS NOT NULL FOR UPDATE").fetchone()
         if found and (fork := _find_fork(copy)) and (fork.theirs or found[0] > fork.ours.copied_at):
-            _merge(copy, fork, region, AuditOrigin(f"{NODE_ACTOR_PREFIX}{region}"), is_copy=True)
+            _merge(_Source(copy, found[0], is_copy=True), fork, region, AuditOrigin(f"{NODE_ACTOR_PREFIX}{region}"))
             copy.execute("UPDATE global_copy SET token = NULL, as_of = NULL")
 
 
@@ -130,7 +154,7 @@ def _find_fork(former: Connection) -> _Fork | None:
     theirs, ours = fence.promotions_in(former), list(Promotion.objects.all())
     common = {each.generation for each in theirs} & {each.generation for each in ours}
     first = next((each for each in ours if each.generation not in common), None)
-    return first and _Fork(first, [each for each in theirs if each.generation not in common])
+    return None if first is None else _Fork(first, [each for each in theirs if each.generation not in common])
 
 
 def _copy_audit_trail(former: Connection) -> None:
@@ -146,17 +170,19 @@ def _copy_audit_trail(former: Connection) -> None:
         cursor.execute(f"INSERT INTO {AUDIT_TABLE} ({names}) SELECT * FROM former_entry ON CONFLICT DO NOTHING")
 
 
-def _merge(former: Connection, fork: _Fork | None, region: str, origin: AuditOrigin, *, is_copy: bool) -> None:
+def _merge(source: _Source, fork: _Fork | None, region: str, origin: AuditOrigin) -> None:
     """Apply and list all changes in one transaction, which starts over if a row changes meanwhile."""
     for attempts_left in reversed(range(_ATTEMPTS)):
         try:
             with transaction.atomic(), connection.cursor() as cursor:
-                cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-                comparison.fetch(former)
-                has_base = fork is not None and _fetch_base(former, fork, is_copy=is_copy)
-                summary = _apply(fork if has_base else None, region, origin) | {"of_copy": is_copy}
+                cursor.execute(_BEGIN_MERGE)
+                if source.is_copy and fork and not fork.theirs and source.as_of <= merged_states.latest(fork.ours):
+                    return
+                comparison.fetch(source.database)
+                has_base = fork is not None and _fetch_base(source.database, fork, is_copy=source.is_copy)
+                summary = _apply(source, fork if has_base else None, region, origin)
                 audit.record(origin, "region.merge", region, after=summary)
-                if fork is not None and not fork.theirs and not is_copy:
+                if fork is not None and not fork.theirs and not source.is_copy:
                     Promotion.objects.filter(pk=fork.ours.pk).update(rejoined_at=Now())
                 publish_invalidation(InvalidationKind.EVERYTHING, region)
             break
@@ -188,16 +214,18 @@ def _fetch_base(former: Connection, fork: _Fork, *, is_copy: bool) -> bool:
     return is_descendant and comparison.fetch_base(fork.ours.generation, None)
 
 
-def _apply(fork: _Fork | None, region: str, origin: AuditOrigin) -> dict[str, Any]:
+def _apply(source: _Source, fork: _Fork | None, region: str, origin: AuditOrigin) -> dict[str, Any]:
     """Merge the fetched rows. Without a `fork`, it is not known which side has changed them."""
     report = MergeReport(origin)
     for target, outcome in key_rescue.rescue(has_base=fork is not None):
         report.add(target, outcome, change="needed")
-    for subject in SUBJECTS:
-        for change, outcome in _merge_subject(subject, fork, region, origin):
-            report.add_change(change, outcome)
+    merged = [each for subject in SUBJECTS for each in _merge_subject(subject, fork, region, origin)]
+    for change, outcome in merged:
+        report.add_change(change, outcome)
     report.save()
-    return {**report.counts, "is_complete": fork is not None}
+    if fork is not None and not fork.theirs:
+        merged_states.record(fork.ours, source.as_of, merged if source.is_copy else ())
+    return {**report.counts, "is_complete": fork is not None, "of_copy": source.is_copy}
 
 
 def _merge_subject(
@@ -215,7 +243,16 @@ def _merge_subject(
         models.BucketDocument: bucket_merge.merge_document,
         models.RelationSchema: relation_merge.merge_schema,
     }.get(subject.model, row_merge.merge)
-    return ((change, merge(change)) for change in changes)
+    return _merge_without_namesakes(changes, merge)
+
+
+def _merge_without_namesakes(
+    changes: Iterator[Change], merge: Callable[[Change], Outcome]
+) -> Iterator[tuple[Change, Outcome]]:
+    namesakes = Namesakes()
+    for change in changes:
+        outcome = merge(narrowed := namesakes.exclude(change))
+        yield change, Outcome.RESTRICTED if outcome is Outcome.APPLIED and narrowed != change else outcome
 
 
 def _of_other_regions(changes: Iterator[Change], former_home: str) -> Iterator[Change]:

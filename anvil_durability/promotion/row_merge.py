@@ -42,8 +42,9 @@ def merge(change: Change) -> Outcome:
     differing = {name for name in change.changed_there if change.theirs[name] != change.ours.get(name)}
     outcomes = [Outcome.SAME]
     for aspect in change.subject.aspects:
-        # Both sides may have counted to the same number, and each has issued sessions with it.
-        if (change.changed_there if aspect.rule is Rule.COUNTER else differing).intersection(aspect.columns):
+        # Both sides may have counted to the same number and issued sessions with it, or disabled for different reasons.
+        changed = change.changed_there if aspect.rule in (Rule.COUNTER, Rule.SWITCH) else differing
+        if changed.intersection(aspect.columns):
             outcomes.append(_merge_aspect(change, aspect, change.theirs, change.ours))
         differing -= set(aspect.columns)
     return max(*outcomes, Outcome.NOT_APPLIED if differing else Outcome.SAME)
@@ -118,7 +119,7 @@ def _merge_aspect(change: Change, aspect: Aspect, theirs: Row, ours: Row) -> Out
     values = _values(theirs, (*aspect.columns, *aspect.companions))
     match aspect.rule:
         case Rule.SWITCH:
-            return outcome_of(not theirs[first] and row_edits.update(model, ours, values))
+            return _merge_switch(change, aspect, theirs, ours)
         case Rule.COUNTER:
             number = max(theirs[first], ours[first]) + is_contested
             return outcome_of(row_edits.update(model, ours, {first: number})) if theirs[first] else Outcome.SAME
@@ -135,6 +136,16 @@ def _merge_aspect(change: Change, aspect: Aspect, theirs: Row, ours: Row) -> Out
     if aspect.rule is Rule.TAKE and not is_contested and row_edits.update(model, ours, values):
         return Outcome.APPLIED
     return end_access(change)
+
+
+def _merge_switch(change: Change, aspect: Aspect, theirs: Row, ours: Row) -> Outcome:
+    """If both sides have disabled the row, an administrator's decision wins, because no file or provider undoes it."""
+    first, *causes = aspect.columns
+    is_firmer = any(ours[name] and not theirs[name] for name in causes)
+    if theirs[first] == ours[first] and (ours[first] or not is_firmer):
+        return Outcome.SAME
+    values = _values(theirs, (*aspect.columns, *aspect.companions))
+    return outcome_of(not theirs[first] and row_edits.update(change.subject.model, ours, values))
 
 
 def _values(row: Row, columns: Iterable[str]) -> dict[str, Any]:

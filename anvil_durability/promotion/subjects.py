@@ -14,7 +14,7 @@ from control.models.iam import links
 
 class Rule(enum.Enum):
     SWITCH = enum.auto()
-    """Take the columns if the first has become false."""
+    """Take the columns if the first is false. An optional second one is empty if an administrator has done that."""
     TAKE = enum.auto()
     """Take the columns unless both sides have changed them, which ends the row's access."""
     FOLLOW = enum.auto()
@@ -77,7 +77,7 @@ def _machines(model: type[Model], *aspects: Aspect) -> Subject:
     return Subject(model, aspects, deleted=Fate.LIST, created=Fate.ADOPT, is_topology=True)
 
 
-_ENABLED: Final = Aspect(Rule.SWITCH, ("enabled",), ("disabled_by",))
+_ENABLED: Final = Aspect(Rule.SWITCH, ("enabled", "disabled_by"))
 _OFF: Final = {"enabled": False, "disabled_by": ""}
 _TEXT: Final = Aspect(Rule.POLICY, ("text",))
 _GENERATION: Final = Aspect(Rule.COUNTER, ("generation",))
@@ -87,7 +87,7 @@ _DEFAULT_TEXT: Final = """jsonb_build_object('text',
 
 _SECRET: Final = _take("rotated_at", also=("sealed_secret", "key_id", "service_key_id", "secret_set_by"))
 _USER: Final = (
-    Aspect(Rule.SWITCH, ("is_active",), ("suspended", "suspended_at", "suspension_number")),
+    Aspect(Rule.SWITCH, ("is_active", "suspended"), ("suspended_at", "suspension_number")),
     _take("password", "otp_recovery_hashes", also=("must_change_password", "otp_key_id", "otp_sealed_secret")),
     _take("role", "tenant_id", also=("is_superuser", "is_staff", "app_id")),
     _take("provider_groups"),

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
+from uuid import uuid4
 
 import psycopg
 import pytest
@@ -27,9 +28,13 @@ from control.models import (
     Bucket,
     BucketPhase,
     Credential,
+    DisabledBy,
     EncryptionKey,
     IamPolicy,
     OutboxEntry,
+    OutboxKind,
+    Region,
+    RegionCopy,
     Relation,
     Role,
     Tenant,
@@ -79,6 +84,14 @@ class Fork:
         with django_connected_to(self.former):
             yield
 
+    def follow_as_third_region(self) -> None:
+        """Bring the copy up to date with the former database, which keeps its record of the promoted region's."""
+        with self.there():
+            promoted = RegionCopy.objects.get()
+            promoted.pk = uuid4()
+            promoted.save()
+            settle(self.copy)
+
     def rejoin(self) -> dict[str, str]:
         rejoining.look_for_former_databases(REGION)
         return {entry.target: entry.after["outcome"] for entry in AuditEntry.objects.filter(action=ACTION)}
@@ -115,6 +128,22 @@ def statements(text: str, parse: Callable[[str], object] = parse_identity_policy
 
 def inline_statements(app: App) -> list[str]:
     return sorted(each for policy in app.inline_policies.all() for each in statements(policy.text))
+
+
+def write_schema(tenant: Tenant, permission: str) -> None:
+    relations = "relation reader: user\nrelation banned: user"
+    schemas.write(
+        tenant, f"definition user {{}}\ndefinition doc {{\n{relations}\npermission read = {permission}\n}}", **BY
+    )
+
+
+def relate(tenant: Tenant, kind: UpdateKind, *texts: str) -> None:
+    updates = [RelationshipUpdate(kind, parse_relationship(f"doc:a#{text}")) for text in texts]
+    relationships.write(tenant, updates, **BY)
+
+
+def related() -> list[str]:
+    return sorted(f"{row.relation} {row.subject_id}" for row in Relation.objects.all())
 
 
 def test_every_table_of_a_copy_has_a_rule(control_databases: Databases) -> None:
@@ -258,28 +287,122 @@ def test_buckets_are_closed_and_only_an_emptied_one_is_deleted(fork: Fork, tenan
     assert found == {"public": (False, 0), "given-up": (False, 1)}
 
 
+def test_the_deletion_of_another_regions_bucket_is_left_to_that_region(fork: Fork, tenant: Tenant) -> None:
+    for name in ("far", "given-up"):
+        region = Region.objects.create(name=name)
+        Bucket.objects.create(name=name, tenant=tenant, region=region, state=BucketPhase.READY)
+    fork.promote()
+    with fork.there():
+        Bucket.objects.all().delete()
+        Region.objects.filter(name="given-up").delete()
+    fork.rejoin()
+    assert dict(Bucket.objects.values_list("name", "state")) == {"far": "deleting", "given-up": "ready"}
+    assert [(entry.bucket.name, entry.kind) for entry in OutboxEntry.objects.all()] == [
+        ("far", OutboxKind.RETIRE_BUCKET)
+    ]
+
+
 @pytest.mark.parametrize(
     ("permission", "expected"), [("reader", ["reader bob"]), ("reader - banned", ["banned bob", "reader bob"])]
 )
 def test_relationships_are_removed_and_exclusions_added(
     fork: Fork, tenant: Tenant, permission: str, expected: list[str]
 ) -> None:
-    def write(kind: UpdateKind, *texts: str) -> None:
-        updates = [RelationshipUpdate(kind, parse_relationship(f"doc:a#{text}")) for text in texts]
-        relationships.write(tenant, updates, **BY)
-
-    relations = "relation reader: user\nrelation banned: user"
-    schemas.write(
-        tenant, f"definition user {{}}\ndefinition doc {{\n{relations}\npermission read = {permission}\n}}", **BY
-    )
-    write(UpdateKind.TOUCH, "reader@user:ann", "reader@user:bob", "reader@user:eve")
+    write_schema(tenant, permission)
+    relate(tenant, UpdateKind.TOUCH, "reader@user:ann", "reader@user:bob", "reader@user:eve")
     fork.promote()
-    write(UpdateKind.DELETE, "reader@user:eve")
+    relate(tenant, UpdateKind.DELETE, "reader@user:eve")
     with fork.there():
-        write(UpdateKind.DELETE, "reader@user:ann")
-        write(UpdateKind.TOUCH, "banned@user:bob", "reader@user:eve")
+        relate(tenant, UpdateKind.DELETE, "reader@user:ann")
+        relate(tenant, UpdateKind.TOUCH, "banned@user:bob", "reader@user:eve")
     fork.rejoin()
-    assert sorted(f"{row.relation} {row.subject_id}" for row in Relation.objects.all()) == expected
+    assert related() == expected
+
+
+@pytest.mark.parametrize("is_copy_first", [True, False])
+def test_a_third_regions_copy_revives_nothing_that_the_former_database_took_back(
+    fork: Fork, tenant: Tenant, is_copy_first: bool
+) -> None:
+    app, leaked = new_key(tenant, "ann").app, new_key(tenant, "leaked")
+    admin_users.create("root", password="a long password", role=Role.SUPER_ADMIN, **BY)
+    user = admin_users.create("bob", password="a long password", role=Role.READ_ONLY_VIEWER, **BY)
+    narrow, denying = document(allow("s3:GetObject")), new_policy(tenant, "denying", DENIAL)
+    identity_policies.put_inline(app, "own", narrow, **BY)
+    identity_policies.attach(app, denying, **BY)
+    write_schema(tenant, "reader - banned")
+    relate(tenant, UpdateKind.TOUCH, "banned@user:eve")
+    fork.promote()
+    with fork.there():
+        credentials.delete(leaked, **BY)
+        identity_policies.put_inline(app, "own", document(allow("s3:GetObject"), allow("s3:PutObject")), **BY)
+        identity_policies.detach(app, denying, **BY)
+        admin_users.update(user, role=Role.SUPER_ADMIN, **BY)
+        relate(tenant, UpdateKind.TOUCH, "reader@user:bob")
+        relate(tenant, UpdateKind.DELETE, "banned@user:eve")
+    fork.follow_as_third_region()
+    with fork.there():
+        identity_policies.put_inline(app, "own", narrow, **BY)
+        identity_policies.attach(app, denying, **BY)
+        admin_users.update(user, role=Role.READ_ONLY_VIEWER, **BY)
+        relate(tenant, UpdateKind.DELETE, "reader@user:bob")
+        relate(tenant, UpdateKind.TOUCH, "banned@user:eve")
+
+    for merge in (rejoining.merge_copy, rejoining.look_for_former_databases)[:: 1 if is_copy_first else -1]:
+        merge(REGION)
+        assert not Credential.objects.filter(pk=leaked.pk).exists()
+    attached = [each for policy in app.policies.all() for each in statements(managed_policies.text_of(policy))]
+    assert inline_statements(app) + attached == ["Allow s3:GetObject", "Deny s3:DeleteObject"]
+    assert not AdminUser.objects.filter(pk=user.pk, is_active=True, role=Role.SUPER_ADMIN).exists()
+    assert related() == ["banned eve"]
+
+
+def test_rules_give_nothing_to_a_namesake_of_their_tenant_or_app(fork: Fork, tenant: Tenant) -> None:
+    def create_both() -> None:
+        tenants.create("newcomer", **BY)
+        new_key(tenant, "bob")
+
+    bucket, _, _ = new_bucket(tenant, "shared"), tenants.create("partner", **BY), new_key(tenant, "ann")
+    known = ["arn:aws:iam::partner:root", "arn:aws:iam::acme:user/ann"]
+    principal = {"AWS": [*known, "arn:aws:iam::newcomer:root", "arn:aws:iam::acme:user/bob"]}
+    sharing = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::shared/*"}
+    trusting = {"Effect": "Allow", "Action": "sts:AssumeRole"}
+    settings = {"path": "/", "description": "", "max_session_seconds": 3600, "tags": {}, "boundary": None}
+    first = {"Principal": {"AWS": known[0]}}
+    roles.create(tenant.pk, "reader", document(trusting | first), accountless=False, **settings, **BY)
+    bucket_documents.put(bucket, DocumentKind.POLICY, document(sharing | first), **BY)
+    bucket_documents.put(bucket, DocumentKind.ACL, "FULL_CONTROL acme,READ_ACP partner", **BY)
+    fork.promote()
+    create_both()
+    with fork.there():
+        create_both()
+        bucket_documents.put(bucket, DocumentKind.POLICY, document(sharing | {"Principal": principal}), **BY)
+        bucket_documents.put(bucket, DocumentKind.ACL, "FULL_CONTROL acme,READ partner,READ newcomer", **BY)
+        tenant.iam_roles.update(trust_policy=document(trusting | {"Principal": principal}))
+
+    assert fork.rejoin()["IAM role acme/reader"] == "restricted"
+    texts = dict(bucket.documents.values_list("kind", "text"))
+    assert texts[DocumentKind.ACL] == "FULL_CONTROL acme,READ partner"
+    for text in (texts[DocumentKind.POLICY], tenant.iam_roles.get().trust_policy):
+        [statement] = json.loads(text)["Statement"]
+        assert [each for each in statement["Principal"]["AWS"] if "(deleted)" not in each] == known
+
+
+@pytest.mark.parametrize("is_administrator_here", [True, False])
+def test_no_file_or_provider_can_undo_what_an_administrator_has_disabled(
+    fork: Fork, tenant: Tenant, is_administrator_here: bool
+) -> None:
+    def disable(*, by_administrator: bool) -> None:
+        App.objects.update(enabled=False, disabled_by=DisabledBy.ADMINISTRATOR if by_administrator else DisabledBy.FILE)
+        AdminUser.objects.update(is_active=False, suspended=not by_administrator)
+
+    new_key(tenant, "ann")
+    admin_users.create("bob", password="a long password", role=Role.READ_ONLY_VIEWER, **BY)
+    fork.promote()
+    disable(by_administrator=is_administrator_here)
+    with fork.there():
+        disable(by_administrator=not is_administrator_here)
+    fork.rejoin()
+    assert (App.objects.get().disabled_by, AdminUser.objects.get().suspended) == (DisabledBy.ADMINISTRATOR, False)
 
 
 def test_the_encryption_keys_of_both_sides_stay_readable(fork: Fork, tenant: Tenant) -> None:
@@ -304,6 +427,40 @@ def test_the_encryption_keys_of_both_sides_stay_readable(fork: Fork, tenant: Ten
     fork.rejoin()
     assert secrets() == ours | theirs and len(ours | theirs) == 7
     assert not EncryptionKey.objects.filter(enabled=False).exists()
+
+
+def test_a_deleted_tenant_and_its_key_come_back_only_for_a_region_that_was_given_up(fork: Fork) -> None:
+    lost, (left, waiting) = (
+        Region.objects.create(name="lost"),
+        (tenants.create(name, **BY) for name in ("left", "waiting")),
+    )
+    for each in (left, waiting):
+        encryption_keys.create(each, "key", key_ring=RING, **BY)
+    emptied = new_bucket(left, "emptied")
+    Bucket.objects.create(name="given-up", tenant=waiting, region=lost, state=BucketPhase.READY)
+    fork.promote()
+    buckets.delete(emptied, regional=REGIONAL, **BY)
+    lost.buckets.all().delete()
+    lost.delete()
+    for each in (left, waiting):
+        tenants.delete(each, **BY)
+    fork.rejoin()
+    assert not Tenant.objects.filter(pk=left.pk).exists()
+    assert list(EncryptionKey.objects.values_list("tenant_id", "enabled")) == [(waiting.pk, False)]
+
+
+def test_a_promotion_is_repeated_only_with_the_same_copy(fork: Fork, tenant: Tenant) -> None:
+    urls = {"default": fork.new_url, "regional": fork.former.regional_url}
+    handover = loading.Handover(urls, former_url=fork.former.global_url)
+    fork.promote()
+    first = loading.promote(handover, 0, ORIGIN)
+    with fork.there():
+        new_key(tenant, "later")
+        settle(fork.copy)
+    with pytest.raises(Conflict, match="older copy"):
+        loading.promote(handover, 0, ORIGIN)
+    settle(fork.copy)  # The region's nodes have been started with the new database.
+    assert loading.promote(handover, 0, ORIGIN) == first
 
 
 def test_a_restored_database_neither_deletes_nor_sets_old_secrets(fork: Fork, tenant: Tenant) -> None:
