@@ -116,7 +116,7 @@ def _ask(member: Member, keys: Collection[str]) -> HomeClaim | None:
     request = {"operation": OPERATION, "challenge": secrets.token_hex(16)}
     with contextlib.suppress(ClusterError, KeyError, TypeError, ValueError):
         signed = protocol.call((member.address, member.enrollment_port), request, None, _TIMEOUT_SECONDS)
-        body, key = protocol.verify(signed)
+        body, key = protocol.verify_signature(signed)
         if key_fingerprint(key) in keys and body["challenge"] == request["challenge"]:
             return HomeClaim(body["promotion"], body["home"])
     return None

@@ -65,16 +65,21 @@ def sign(key: ec.EllipticCurvePrivateKey, request: Message) -> Message:
 
 def verify(message: Message) -> tuple[Message, ec.EllipticCurvePublicKey]:
     """Return a signed request and its sender's key. Raises `ClusterError` if the signature is wrong or outdated."""
+    request, key = verify_signature(message)
+    if not abs(skew_seconds := request["time"] - time.time()) <= _SIGNATURE_WINDOW_SECONDS:
+        raise ClusterError(clock_skew_message(skew_seconds))
+    return request, key
+
+
+def verify_signature(message: Message) -> tuple[Message, ec.EllipticCurvePublicKey]:
+    """Like `verify`, for a message that repeats a challenge, and is therefore fresh whatever the clocks say."""
     key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), bytes.fromhex(message["public_key"]))
     body = str(message["body"])
     try:
         key.verify(bytes.fromhex(message["signature"]), _SIGNATURE_CONTEXT + body.encode(), ec.ECDSA(SHA256()))
     except InvalidSignature:
         raise ClusterError("The signature of the enrollment request is invalid.") from None
-    request: Message = json.loads(body)
-    if not abs(skew_seconds := request["time"] - time.time()) <= _SIGNATURE_WINDOW_SECONDS:
-        raise ClusterError(clock_skew_message(skew_seconds))
-    return request, key
+    return json.loads(body), key
 
 
 def clock_skew_message(skew_seconds: float) -> str:
