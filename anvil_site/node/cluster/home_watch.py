@@ -149,8 +149,6 @@ class HomeWatch:
 def finish_promotion(layout: StorageLayout, region: str, origin: AuditOrigin) -> None:
     """Do what a promotion has left to a registering member, before that reads any rights from the global database."""
     record = require_membership(layout)
-    if not record.promotion:
-        return
     if record.is_guest:
         from anvil_durability.promotion import rejoining  # noqa: PLC0415 - only with several regions
 

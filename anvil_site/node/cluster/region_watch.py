@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import signal
+import time
 from collections.abc import Mapping
 from datetime import datetime
 from functools import partial
@@ -30,7 +31,9 @@ class RegionWatch:
     def __init__(self, node: RunningNode) -> None:
         self._node = node
         self._exported: set[str] = set()
-        self._is_stopping = False
+        self._is_stopping = self._is_alone = False
+        self._rests_until = 0.0
+        """The time until which a deployment with one region and no promotion does not look for one."""
 
     def periodic_jobs(self) -> list[PeriodicJob]:
         jobs = [PeriodicJob("watch-regions", self.run, INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)]
@@ -39,13 +42,17 @@ class RegionWatch:
         return jobs
 
     async def _watch_promotions(self) -> None:
+        if self._is_alone and time.monotonic() < self._rests_until:
+            return
         try:
             await in_thread(self._follow_promotions)
         except Conflict as error:
             self._stop_node(str(error))
 
     def _follow_promotions(self) -> None:
-        if generations.require_current() and not LINK.is_cut_off:
+        if not generations.require_current():  # A region that was given up may still have been promoted.
+            self._rests_until = time.monotonic() + LONG_IDLE_INTERVAL_SECONDS
+        elif not LINK.is_cut_off:
             from anvil_durability.promotion import rejoining  # noqa: PLC0415 - only with several regions
 
             rejoining.look_for_former_databases(self._node.region)
@@ -59,6 +66,7 @@ class RegionWatch:
                 return
             await in_thread(get_deployment().regional.check_database)
             found = await in_thread(region_status.last_seen)
+            self._is_alone = found.keys() <= {self._node.region}
             seen = {} if LINK.is_cut_off else found
         except Conflict as error:
             self._stop_node(str(error))

@@ -15,7 +15,6 @@ from anvil_durability.databases.old_nodes import migrate_shared
 from anvil_durability.promotion import generations
 from anvil_durability.snapshots.start_check import refuse_lost_databases
 from anvil_site.configuration.options import Options
-from anvil_site.node.cluster.home_watch import finish_promotion
 from anvil_site.node.database_access import install_deployment, open_link
 from anvil_site.node.start.server_keys import refuse_wrong_keys
 from anvil_site.node.state.node_storage import NodeStorage
@@ -54,7 +53,9 @@ def prepare_databases(options: Options, storage: NodeStorage, *, accept_loss: bo
             return
         if LINK.settings is not None:
             LINK.copy.send_local_changes()
-        if storage.is_member:
+        if storage.promotion:
+            from anvil_site.node.cluster.home_watch import finish_promotion  # noqa: PLC0415 - only with several regions
+
             finish_promotion(storage.layout, options.region, AuditOrigin(f"node:{node_id}"))
 
 
