@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +21,7 @@ from tests.integration.node.test_cut_off_region import works
 from tests.support.cluster.added_regions import Site, sites
 from tests.support.identities import allow, document
 from tests.support.manual.blocks import shell_block
-from tests.support.node_process import READY_SECONDS
+from tests.support.node_process import READY_SECONDS, STOP_SECONDS
 from tests.support.waiting import wait_until
 
 pytestmark = [
@@ -42,6 +42,17 @@ def machines(tmp_path: Path) -> Iterator[list[Site]]:
         europe.app(home.credentials).s3().create_bucket(Bucket="photos")
         europe.app(home.credentials).s3().put_object(Bucket="photos", Key="cat", Body=BODY)
         yield found
+        stop_together(found)
+
+
+def stop_together(members: Sequence[Site]) -> None:
+    """Stop the nodes at once, because one that outlives its database is slow to drain."""
+    for site in members:
+        if site.process is not None:
+            site.process.terminate()
+    for site in members:
+        if site.process is not None:
+            site.process.wait(STOP_SECONDS)
 
 
 def new_key(site: Site, root: dict[str, str], user: str) -> dict[str, Any]:
@@ -188,8 +199,7 @@ def test_a_replicated_region_is_promoted_after_its_copy_has_expired(machines: li
     wait_until(europe.tolerates_a_failure, "the database is replicated", READY_SECONDS)
     home.stop()
     in_regional_database(europe, "UPDATE global_copy SET expires_at = now()")
-    for site in reversed(members):
-        site.stop()
+    stop_together(members)
     for site in members:
         site.start("serve", *site.flags)
     wait_until(lambda: "add --yes" in second.run(*PROMOTE).stderr, "the region's database runs", READY_SECONDS)
