@@ -61,6 +61,7 @@ nav:
       - deploy/containers.md
       - deploy/own-postgresql.md
       - deploy/regions.md
+      - deploy/standbys.md
       - deploy/tls.md
       - deploy/sizing.md
   - Operate:

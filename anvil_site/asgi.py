@@ -1,7 +1,7 @@
 """The ASGI applications of the API port and the console port.
 
-The API port routes a request to the health endpoints, AuthZEN or S3, in that order. S3 receives every request that is
-not for one of the node's own endpoints.
+The API port routes a request to the health endpoints, AuthZEN, the standbys' endpoint or S3, in that order. S3 receives
+every request that is not for one of the node's own endpoints.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from anvil_site.observability import logs
 from anvil_site.web.health import HEALTH_PATHS, MINIO_HEALTH_PATHS
 from anvil_site.web.shared_origin import isolate_from_console
 from anvil_site.web.tls_required import api_refusal, require_tls
+from dataplane.standby.channel import PATH as STANDBY_PATH
 from dataplane.telemetry import tracing
 
 EVALUATION_PATH = "/access/v1/evaluation"
@@ -40,6 +41,7 @@ def api_application(
     evaluations: ASGIApp,
     *,
     bucket_domains: Sequence[str],
+    standbys: ASGIApp | None = None,
     console_url: Callable[[Scope], str] = lambda scope: "",
     tls_required: bool = False,
 ) -> ASGIApp:
@@ -71,6 +73,8 @@ def api_application(
             await grpc_refusal(scope, receive, send)
         elif scope["path"] == EVALUATION_PATH and scope["method"] == "POST" and not scope["query_string"]:
             await evaluations(scope, receive, send)  # No S3 operation POSTs to a key without a query string.
+        elif scope["path"] == STANDBY_PATH and scope["method"] == "POST" and not scope["query_string"] and standbys:
+            await standbys(scope, receive, send)
         else:
             await gateway(scope, receive, send)
 

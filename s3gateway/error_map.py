@@ -9,6 +9,7 @@ from email.utils import formatdate
 from typing import Any
 
 from dataplane import errors
+from dataplane.contracts.standby import BucketSwitching, HasStandby
 from s3gateway.http.errors import ERRORS, S3Error, customer_key_required, no_object_lock
 
 Header = tuple[bytes, bytes]
@@ -180,6 +181,7 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
     errors.VersioningRequired: lambda _error: S3Error(
         "InvalidBucketState", "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration"
     ),
+    HasStandby: _with_message("InvalidBucketState"),
     errors.VersioningUnwanted: _with_message("InvalidBucketState"),
     errors.ObjectLockDisabled: lambda _error: no_object_lock(),
     errors.AlreadyExists: _with_message("OperationAborted"),
@@ -265,6 +267,7 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
         "This object's data is missing or damaged on the tier {tier}.", (b"x-anvil-damaged", b"true")
     ),
     errors.MetadataUnavailable: _unavailable("The metadata database is unavailable. Please try again."),
+    BucketSwitching: _with_message("ServiceUnavailable"),
     errors.RegionCutOff: _with_message("ServiceUnavailable"),
     errors.EncryptionKeyMissing: _unavailable(
         "A server key is missing. The operator must run `anvil admin server-key status`."

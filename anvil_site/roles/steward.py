@@ -49,6 +49,7 @@ from anvil_site.node.features.buckets.access_logs import access_log_job
 from anvil_site.node.features.buckets.lifecycle import lifecycle_job, lifecycle_task
 from anvil_site.node.features.buckets.notifications import open_notification_jobs
 from anvil_site.node.features.buckets.replication import remote_destinations, replication_jobs
+from anvil_site.node.features.buckets.standbys import StandbyJob
 from anvil_site.node.features.monitoring.log_delivery import NodeLogShipper
 from anvil_site.node.features.monitoring.statistics import StatisticsJob
 from anvil_site.node.features.monitoring.usage_report import UsageReport
@@ -199,7 +200,7 @@ def _event_jobs(
     words = stack.enter_context(open_search_backend(options, pool))
     indexing = document_indexer(engine, words, embeds=bool(embedding_tasks))
     jobs = [*notifications, replicating, projecting, indexing.periodic_job(keeper), *embedding_jobs]
-    jobs.append(content_encryption_job(options, engine, keeper))
+    jobs += [content_encryption_job(options, engine, keeper), StandbyJob(options, engine).periodic_job(keeper)]
     return jobs, [*deliveries, *replicate, *embedding_tasks, TablePurger(pool, engine.objects, delegates).task_kind()]
 
 

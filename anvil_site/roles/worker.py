@@ -51,6 +51,7 @@ from anvil_site.node.engine import Engine, member_standby_url, open_engine
 from anvil_site.node.features.access.accounts import build_accounts
 from anvil_site.node.features.access.console_store import store_access
 from anvil_site.node.features.buckets.notifications import WebhookRegistry
+from anvil_site.node.features.buckets.standbys import StandbyEndpoint
 from anvil_site.node.features.buckets.watches import open_watches
 from anvil_site.node.features.monitoring.statistics import TrafficWriter
 from anvil_site.node.features.queries.embeddings import create_embedder
@@ -165,7 +166,8 @@ async def serve(
         stack.callback(relations.close)
         assert options.jwt_secret is not None  # The secret is either configured or generated.
         callers = CallAuthenticator(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
-        api = _api(options, node, health, gateway, AuthZenApplication(relations, callers))
+        standbys = StandbyEndpoint(options, engine)
+        api = _api(options, node, health, gateway, AuthZenApplication(relations, callers), standbys=standbys)
         limits = _limits(options)
         grpc = await stack.enter_async_context(
             _open_grpc(
@@ -183,7 +185,7 @@ async def serve(
         grpc.bridge.may_acknowledge = _acknowledgement_check(node)
         calls = TlsOnlyCalls(grpc.bridge) if _requires_tls(options, node) else grpc.bridge
         tls = None if certificate is None else TlsSettings(certificate.context, limits)
-        refusal = _api(options, node, health, gateway.refuse, gateway.refuse)
+        refusal = _api(options, node, health, gateway.refuse, gateway.refuse, standbys=gateway.refuse)
         servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, refusal), tls, node=node)
         if (cluster_fd := arguments.cluster_fd) is not None:
             peers = peer_application(engine.secrets, node, engine.own_stores)
@@ -547,7 +549,9 @@ def _readiness(
     )
 
 
-def _api(options: Options, node: RunningNode, health: ASGIApp, gateway: ASGIApp, evaluations: ASGIApp) -> ASGIApp:
+def _api(
+    options: Options, node: RunningNode, health: ASGIApp, gateway: ASGIApp, evaluations: ASGIApp, *, standbys: ASGIApp
+) -> ASGIApp:
     domains = (*options.s3_domains, *options.s3_website_domains)
     console = ConsoleAddress(
         node.api_address, node.admin_address, options.admin_allowed_hosts, options.admin_trusted_origins, node.scheme
@@ -556,6 +560,7 @@ def _api(options: Options, node: RunningNode, health: ASGIApp, gateway: ASGIApp,
         health,
         gateway,
         evaluations,
+        standbys=standbys,
         bucket_domains=domains,
         console_url=console.url_for,
         tls_required=_requires_tls(options, node),

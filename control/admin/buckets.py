@@ -227,6 +227,7 @@ class BucketAdmin(ConsoleAdmin):
             "Object lock": self.lock(row),
             "Tenant": row.tenant.name,
             "Region": row.region.name,
+            "Standby": hasattr(row, "standby") and row.standby.region.name,
         }
         context = {
             "title": f"Overview of {row.name}",

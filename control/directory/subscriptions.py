@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 
+from django.db.models import Q
+
 from control.directory.lookups import bucket_records_with
 from control.models import Bucket, BucketDocument, Remote, Webhook
 from control.services.accounts import remotes, webhooks
@@ -27,10 +29,12 @@ def bucket_ids_with(kind: DocumentKind, region: str) -> list[int]:
     return list(documents.order_by().values_list("bucket_id", flat=True))
 
 
-def bucket_ids_with_minio_format(region: str) -> list[int]:
-    documents = BucketDocument.objects.filter(
-        kind=DocumentKind.NOTIFICATION, bucket__region__name=region, text__contains=f'"{MINIO_EVENTS_FIELD}":'
-    )
+def notifying_bucket_ids(region: str, *, minio_format: bool = False) -> list[int]:
+    """Return the buckets with notifications. One that has left the region may still have events in its journal."""
+    may_have_events = Q(bucket__region__name=region) | Q(bucket__term__gt=0)
+    documents = BucketDocument.objects.filter(may_have_events, kind=DocumentKind.NOTIFICATION)
+    if minio_format:
+        documents = documents.filter(text__contains=f'"{MINIO_EVENTS_FIELD}":')
     return list(documents.order_by().values_list("bucket_id", flat=True))
 
 

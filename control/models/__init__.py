@@ -6,7 +6,7 @@ from control.models.admin_user import AdminUser, Role
 from control.models.audit import AuditEntry
 from control.models.backup_folder import BackupFolder
 from control.models.backup_schedule import BackupSchedule
-from control.models.bucket import Bucket, BucketPhase
+from control.models.bucket import Bucket, BucketPhase, BucketStandby, StandbyPhase
 from control.models.bucket_access import AccessLevel, BucketAccess
 from control.models.bucket_document import BucketDocument
 from control.models.cache_entry import CacheEntry
@@ -54,6 +54,7 @@ __all__ = [
     "BucketAccess",
     "BucketDocument",
     "BucketPhase",
+    "BucketStandby",
     "CacheEntry",
     "Cell",
     "ClusterMember",
@@ -97,6 +98,7 @@ __all__ = [
     "RevokedSecret",
     "Role",
     "SecretRotation",
+    "StandbyPhase",
     "Store",
     "Successor",
     "Task",

@@ -5,6 +5,8 @@ The versioning, object lock and deletion state that the data plane enforces is i
 
 from __future__ import annotations
 
+import uuid
+
 from django.db import models
 from django.db.models.functions import Now
 
@@ -49,6 +51,8 @@ class Bucket(models.Model):
     state = models.CharField(max_length=16, choices=BucketPhase.choices, default=BucketPhase.CREATING, editable=False)
     generation = models.BigIntegerField(default=1, editable=False)
     """A counter that is incremented by every change to the bucket's configuration."""
+    term = models.BigIntegerField(default=0, db_default=0, editable=False)
+    """A counter that is incremented whenever another region takes the bucket over."""
     assessed_generation = models.BigIntegerField(default=0, db_default=0, editable=False)
     assessed_public = models.BooleanField(default=False, db_default=False, editable=False)
     """Whether the bucket was public at `assessed_generation`. It serves reports, and never access decisions."""
@@ -67,3 +71,23 @@ class Bucket(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class StandbyPhase(models.TextChoices):
+    FOLLOWING = "following", "Following"
+    MOVING = "moving", "Moving"
+    """The bucket is to move to the standby's region, and then to have no standby."""
+    DROPPING = "dropping", "Dropping"
+    """The region is to delete its copy, and then this row."""
+
+
+class BucketStandby(models.Model):
+    """The second region of a bucket. The two exchange their places in a switch or a failover."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    bucket = models.OneToOneField(Bucket, on_delete=models.CASCADE, related_name="standby")
+    region = models.ForeignKey(Region, on_delete=models.CASCADE, related_name="standbys")
+    phase = models.CharField(max_length=16, choices=StandbyPhase.choices)
+
+    def __str__(self) -> str:
+        return f"{self.bucket} in {self.region}"

@@ -23,6 +23,7 @@ from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.repair.repair_status import HealthIssue, RepairStatus, StoreStatus
 from control.services.repair.repair_totals import RepairTotals
+from control.services.standbys import status as standby_status
 from control.services.topology import (
     clock_skew,
     database_health,
@@ -135,6 +136,7 @@ class ClusterStatus:
     just_stopped: Sequence[str] = ()
     """The IDs of the nodes that may be restarting."""
     bucket_problem: str = ""
+    standby_problems: Sequence[str] = ()
     webhook_problems: Sequence[str] = ()
     start_problems: Sequence[str] = ()
     """The messages about what a starting node has paused or skipped."""
@@ -169,7 +171,7 @@ class ClusterStatus:
             found += self.cluster_database.problems
         found += [*self.database_problems, *self.striping.problems, *self.tier_problems, self.lost_objects_problem]
         found += [self.bucket_problem, self.secret_rotation_problem, *self.webhook_problems, *self.start_problems]
-        found += [*self.sign_in_problems, *region_status.problems_elsewhere(self.regions)]
+        found += [*self.standby_problems, *self.sign_in_problems, *region_status.problems_elsewhere(self.regions)]
         measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
         found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
         if shards := self.healing.short.shards:
@@ -252,6 +254,7 @@ def status() -> ClusterStatus:
         [
             *drive_performance.slow_notices(region),
             *import_records.notices(),
+            *standby_status.notices(),
             *unconfirmed_people.notices(),
             *destination_health.problems(),
             *region_status.notices_elsewhere(regions),
@@ -263,6 +266,7 @@ def status() -> ClusterStatus:
         impairments,
         just_stopped,
         bucket_problem=regional_states.problem(region) or unclaimed_buckets.problem(region),
+        standby_problems=list(standby_status.problems(region)),
         webhook_problems=webhooks.problems(),
         sign_in_problems=unconfirmed_people.problems(),
         start_problems=[copy_pause.problem(region), *skipped_settings.problems()],

@@ -12,7 +12,7 @@ from django.db import transaction
 from django.utils.timezone import localtime
 
 from control.deployment import get_deployment
-from control.models import Cell, ClusterToken, Node, Region, RegionCopy, Store
+from control.models import BucketStandby, Cell, ClusterToken, Node, Region, RegionCopy, StandbyPhase, Store
 from control.naming import first_names
 from control.services import audit, region_status
 from control.services.buckets import bucket_phases, unclaimed_buckets
@@ -76,6 +76,8 @@ def check_retirement(status: RegionStatus) -> None:
         )
     if status.buckets:
         raise InUse("region", name, f"buckets ({status.buckets:,})")
+    if count := status.row.standbys.count():
+        raise InUse("region", name, f"standbys of other regions' buckets ({count:,})")
     if not former_regions.was_used(status.row):
         return
     if not status.is_local:
@@ -100,6 +102,12 @@ def check_loss(status: RegionStatus) -> None:
         raise Conflict(
             f"The region {status.name!r} is not lost: it was seen at {localtime(status.last_seen_at):%H:%M:%S %Z}. It "
             f"can be given up once it has been silent for {LOST_AFTER_SECONDS / 60:g} minutes."
+        )
+    elsewhere = BucketStandby.objects.filter(bucket__region=status.row, phase=StandbyPhase.FOLLOWING)
+    if names := first_names(elsewhere.order_by("bucket__name").values_list("bucket__name", flat=True)):
+        raise Conflict(
+            f"These buckets have a standby: {names}. Take them over with `anvil admin regions failover --name "
+            f"{status.name}`, or remove their standbys, which leaves those copies as unclaimed buckets."
         )
 
 

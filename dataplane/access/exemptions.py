@@ -31,6 +31,7 @@ class ExemptWork(enum.StrEnum):
 
     LOG_DELIVERY = "delivery of access logs"
     REPLICA_WRITES = "writing replicas in the region"
+    STANDBY = "a bucket's standby"
     LIFECYCLE = "lifecycle rules"
     ABANDONED_UPLOADS = "removal of abandoned uploads"
     NOTIFICATIONS = "event notifications"
@@ -78,6 +79,20 @@ EXEMPTIONS: Final = (
         (AccessRule.DENY,),
         "As on AWS, a Deny of `s3:PutObject` or `s3:DeleteObject` for everybody makes a bucket of replicas read-only. "
         "To stop replicas, it must name `s3:ReplicateObject` or `s3:ReplicateDelete`, or single out the rule's author.",
+    ),
+    Exemption(
+        ExemptWork.STANDBY,
+        (
+            *_PRINCIPAL,
+            AccessRule.PUBLIC_ACCESS_BLOCK,
+            AccessRule.LOCK,
+            AccessRule.QUOTA,
+            AccessRule.DEFAULT_ENCRYPTION,
+            AccessRule.ACCESS_LOG,
+        ),
+        "The operator orders it, and it repeats changes that the other region has checked. The bucket keeps its locked "
+        "versions when a standby is removed.",
+        ("dataplane.standby",),
     ),
     Exemption(
         ExemptWork.LIFECYCLE,

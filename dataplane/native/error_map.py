@@ -9,6 +9,7 @@ from __future__ import annotations
 from grpc import StatusCode
 
 from dataplane import errors
+from dataplane.contracts.standby import BucketSwitching, HasStandby
 
 STATUSES: dict[type[errors.DomainError], StatusCode] = {
     errors.DomainError: StatusCode.UNKNOWN,
@@ -34,6 +35,7 @@ STATUSES: dict[type[errors.DomainError], StatusCode] = {
     errors.BucketNotEmpty: StatusCode.FAILED_PRECONDITION,
     errors.OperationAborted: StatusCode.ABORTED,
     errors.ChangedSince: StatusCode.ABORTED,
+    HasStandby: StatusCode.FAILED_PRECONDITION,
     errors.VersioningImmutable: StatusCode.FAILED_PRECONDITION,
     errors.VersioningRequired: StatusCode.FAILED_PRECONDITION,
     errors.VersioningUnwanted: StatusCode.FAILED_PRECONDITION,
@@ -94,6 +96,7 @@ STATUSES: dict[type[errors.DomainError], StatusCode] = {
     errors.TierCopyDamaged: StatusCode.DATA_LOSS,
     errors.TierInUse: StatusCode.FAILED_PRECONDITION,
     errors.MetadataUnavailable: StatusCode.UNAVAILABLE,
+    BucketSwitching: StatusCode.UNAVAILABLE,
     errors.RegionCutOff: StatusCode.UNAVAILABLE,
     errors.EncryptionKeyMissing: StatusCode.FAILED_PRECONDITION,
     errors.VaultUnavailable: StatusCode.UNAVAILABLE,

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.standby import FOLLOWED_DETAIL
 from dataplane.metadata.journal.journal_reader import JournalRange
 from dataplane.metadata.tasks.kinds import JournalEvent, TaskKind
 from dataplane.metadata.tasks.task_enqueue import NewTask
@@ -137,7 +138,7 @@ def match_events(
     rules = {each.bucket.id: (each, read_subscriptions(each.document)) for each in subscribed}
     for event in events:
         name = EVENT_NAMES.get(event.kind)
-        if name is None or event.bucket_id not in rules:
+        if name is None or event.bucket_id not in rules or FOLLOWED_DETAIL in (event.details or ()):
             continue
         names = {name, MINIO_EVENT_NAMES[event.kind]} if minio_format else {name}
         subscribed_bucket, subscriptions = rules[event.bucket_id]

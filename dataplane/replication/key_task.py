@@ -176,8 +176,8 @@ class KeyReplication:
         target = await self._context.bucket_named(rule.bucket)
         if target is None or not rule.is_destination(target, self._bucket):
             raise DestinationDownError(
-                f"The bucket {rule.bucket!r} that the rule was put for has been deleted. To replicate to a new bucket "
-                "of that name, put the replication configuration again."
+                f"The bucket {rule.bucket!r} that the rule was put for has been deleted, or is in another region now. "
+                "To replicate to a new bucket of that name, put the replication configuration again."
             )
         return LocalDestination(self._context.objects, target, self._rows.in_bucket(target.id))
 

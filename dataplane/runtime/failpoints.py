@@ -60,6 +60,7 @@ FAILPOINTS: Mapping[str, str] = {
     "control.bucket_state_made": "a bucket's regional state is made, the bucket is not shown",
     "control.bucket_deletion_begun": "a bucket is to be deleted, its region was not asked",
     "control.bucket_retired": "a bucket is deleted in its region, its name is still taken",
+    "standby.yielded": "a region refuses a bucket's writes for a switch, and the global database still names it",
     "stores.directories_made": "a store's directories exist, it has no identity",
     "stores.identity_written": "a store's identity has its name, its directory is not synced",
     "node.file_written": "a small file (a key, a secret) is durable under a temporary name",

@@ -399,6 +399,12 @@ REGION_LAST_SEEN = _gauge(
     ("region",),
     mode="livemostrecent",
 )
+STANDBY_DELAY = _gauge(
+    "anvil_standby_delay_seconds",
+    "How far the slowest standby of the region's buckets, or in the region, is behind. Only with standbys.",
+    ("region",),
+    mode="livemostrecent",
+)
 GLOBAL_COPY_CONFIRMED = _gauge(
     "anvil_global_copy_timestamp_seconds",
     "When the region's copy of the global database was last current, or 0 while it has none to serve from. Only with "

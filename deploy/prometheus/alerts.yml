@@ -170,6 +170,11 @@ groups:
         annotations:
           summary: "The region {{ $labels.region }} has had no current copy of the global database for five minutes. It stops when its copy expires."
           runbook: docs/deploy/regions.md
+      - alert: AnvilStandbyBehind
+        expr: max by (region) (anvil_standby_delay_seconds) > 300
+        annotations:
+          summary: "A standby is more than five minutes behind. Run anvil admin standbys list in the region {{ $labels.region }}."
+          runbook: docs/deploy/standbys.md
   - name: anvil-system-limits
     rules:
       - alert: AnvilResourceLow

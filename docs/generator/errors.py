@@ -9,6 +9,7 @@ from typing import Final
 from anvil.client.errors import error_from_status
 from control.api.problems import STATUS_OF
 from dataplane import errors
+from dataplane.contracts import standby
 from dataplane.native.error_map import STATUSES as GRPC_STATUSES
 from docs.generator.markdown import code, page, table
 from s3gateway.http.errors import ERRORS
@@ -76,8 +77,8 @@ MALFORMED: Final = (
 
 
 def _domain_errors() -> Iterator[type[errors.DomainError]]:
-    for _, found in sorted(inspect.getmembers(errors, inspect.isclass)):
-        if issubclass(found, errors.DomainError) and not found.__subclasses__():
+    for _, found in sorted((vars(errors) | vars(standby)).items()):
+        if inspect.isclass(found) and issubclass(found, errors.DomainError) and not found.__subclasses__():
             yield found
 
 

@@ -105,6 +105,7 @@ THINGS: Final = (
     ManagedResource("Cluster", ("cluster",), ("cluster",), ("cluster",)),
     ManagedResource("Nodes", ("node",), ("nodes",), ("nodes",)),
     ManagedResource("Regions, failure domains", ("region", "cell"), ("regions",), ("regions", "cells")),
+    ManagedResource("Standby buckets", "see the bucket's overview", ("standbys",), "use `anvil admin standbys`"),
     ManagedResource("Stores", ("store",), ("stores",), ("stores",)),
     ManagedResource("Repair, scrubbing", ("repair",), ("repair",), ("repair",)),
     ManagedResource("Background tasks, leases", ("taskrow", "leaserow"), ("tasks", "leases"), ("tasks", "leases")),

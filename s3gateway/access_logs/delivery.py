@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.log_lines import LogDestination, LogSource
+from dataplane.contracts.standby import BucketSwitching
 from dataplane.errors import BadInput, VaultUnavailable
 from dataplane.ports import Directory
 from dataplane.telemetry import metrics
@@ -59,7 +60,7 @@ class LogDelivery:
                     await self.deliver(destination)
                 except LogTargetError as error:
                     logger.warning("Access logs dropped", extra={"reason": str(error)})
-                except (BadInput, VaultUnavailable) as error:  # For example, the target's default key is unusable.
+                except (BadInput, BucketSwitching, VaultUnavailable) as error:  # Such as an unusable default key.
                     expired = await self._rows.expire(destination.target_bucket, MAX_WAIT_SECONDS)
                     message = "Access logs dropped" if expired else "Access logs wait for their target bucket"
                     logger.warning(message, extra={"bucket": destination.target_bucket, "reason": str(error)})
@@ -75,6 +76,8 @@ class LogDelivery:
             raise _target_error(destination, {even_for})
         while batch := await self._rows.take(destination, limit=BATCH_SIZE):
             sources = {each.source for each in batch}
+            if (named := await self._directory.bucket(destination.target_bucket)) and named.region != self._region:
+                raise BucketSwitching  # It may come after its source.
             target, accepted = await self._resolve_target(destination, sources)
             text = "".join(each.text for each in batch if each.source in accepted)
             if accepted and target is not None:

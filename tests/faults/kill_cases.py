@@ -108,6 +108,8 @@ REPLICATION_POINTS = ("cluster.replication_prepared", "cluster.replication_recor
 """Hit by the supervisor of a cluster's first node while it hands its database to Patroni."""
 UPGRADE_POINTS = ("upgrade.converted", "upgrade.fenced", "upgrade.committed", "upgrade.installed")
 """Hit by `anvil database upgrade`."""
+REGION_POINTS = ("promotion.loaded", "promotion.merged", "standby.yielded")
+"""Hit between the transactions of two databases. The tests of promotions and standbys kill there."""
 PACK_POINTS = ("packs.published", "packs.recorded", "packs.rows_moved", "packs.released")
 """Hit by the steward while it compacts packs, and all but the last while it packs."""
 TIER_POINTS = (
@@ -128,6 +130,7 @@ def covered() -> set[str]:
         *RECOVERY_POINTS,
         *REPLICATION_POINTS,
         *UPGRADE_POINTS,
+        *REGION_POINTS,
         *PACK_POINTS,
         *TIER_POINTS,
     }

@@ -27,6 +27,7 @@ from tests.fuzz.targets import (
     settings,
     shards,
     signatures,
+    standbys,
     tables,
     tokens,
     uploads,
@@ -58,6 +59,7 @@ TARGETS: dict[str, Target] = {
         minio_admin,
         minio_volumes,
         peers,
+        standbys,
         tables,
         apply_files,
     )

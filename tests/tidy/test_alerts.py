@@ -49,6 +49,7 @@ FIRING = {
     "AnvilBackupFailed": ['anvil_backup_schedules{state="failed"} 1'],
     "AnvilRegionSilent": ['anvil_region_last_seen_timestamp_seconds{region="us"} 1'],
     "AnvilRegionCutOff": ['anvil_global_copy_timestamp_seconds{region="us"} 1'],
+    "AnvilStandbyBehind": ['anvil_standby_delay_seconds{region="us"} 301'],
     "AnvilLeasesLost": ["anvil_leases_lost_total{} 0+9"],
     "AnvilDatabaseWraparound": ['anvil_database_unfrozen_age{kind="multixact"} 1000000001'],
     "AnvilDatabaseDamaged": ["anvil_database_checksum_failures{} 1"],

@@ -19,6 +19,8 @@ READERS = {
     "control/services/auth_event_writer.py": {"*"},
     # This avoids repeating the entry for an opened bucket.
     "control/object_access/openings.py": {"record_opening"},
+    # This only adds entries, many at a time.
+    "anvil_durability/promotion/merge_report.py": {"MergeReport"},
     # This names the table whose rows a region does not copy.
     "control/global_copy/tables.py": {""},
     # These ask whether a restore has committed, or whether a backup is from this deployment's past.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 
 from dataplane.runtime.failpoints import FAILPOINTS
-from tests.faults.kill_cases import REPLICATION_POINTS, UPGRADE_POINTS, covered
+from tests.faults.kill_cases import REGION_POINTS, REPLICATION_POINTS, UPGRADE_POINTS, covered
 from tests.model.crash_steps import POINTS
 from tests.tidy import repository
 
@@ -34,5 +34,5 @@ def test_a_test_kills_at_every_fail_point() -> None:
 
 
 def test_a_proof_cuts_the_power_at_every_fail_point() -> None:
-    missing = FAILPOINTS.keys() - {*POINTS, *REPLICATION_POINTS, *UPGRADE_POINTS}
+    missing = FAILPOINTS.keys() - {*POINTS, *REGION_POINTS, *REPLICATION_POINTS, *UPGRADE_POINTS}
     assert not missing, "Add an activity that reaches them to tests/model/crash_steps.py."

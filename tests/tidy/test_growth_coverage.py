@@ -15,6 +15,7 @@ ADVICE = "Update tests/support/tenants/covered_work.py."
 JOB_FACTORIES = ("PeriodicJob", "PeriodicThread", "periodic", "store_pass_job", "JournalTaskProducer")
 COMPUTED_NAMES = {
     ("accounts", "check.name"): ["provider-checks"],
+    ("home_watch", "name"): ["watch-other-regions", "watch-own-region"],
     ("index_documents", "LEASE"): ["text-indexes"],
     ("job", "rows.name"): ["notifications", "minio-notifications"],
     ("machine", "name"): ["measure-flush", "measure-scheduling"],

@@ -72,6 +72,24 @@ HARMLESS = {
         ("metadata.0066_split_change_keys", table): "only the bodies of functions use it"
         for table in ("bucket_state", "object_version", "upload", "version_part")
     },
+    **{
+        ("metadata.0070_standbys", table): "only the bodies of functions use it"
+        for table in [
+            "bucket_state",
+            "iceberg_namespace",
+            "journal",
+            "object_version",
+            "pack",
+            "personaldb_group",
+            "put_token",
+            "rename_token",
+            "text_index",
+            "upload",
+            "upload_part",
+            "user_lease",
+            "version_part",
+        ]
+    },
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
     ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",

@@ -32,7 +32,7 @@ from control.services.origin import AuditOrigin
 from dataplane.access.policy.region_names import loses_region
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import TooManyBuckets
-from dataplane.metadata.database.tables import BUCKET_STATE
+from dataplane.metadata.database.tables import BUCKET_STATE, STANDBY_PAIR
 from s3gateway.shapes.rules.logging_rule import read_rule
 
 BUCKET: Final = "control_bucket"
@@ -184,6 +184,7 @@ def _recreate_bucket(
         publish_invalidation(InvalidationKind.BUCKET, name)
         # An unclaimed bucket keeps its state, whose versioning and object lock may be newer than the backup.
         regional.execute(f"DELETE FROM {BUCKET_STATE} WHERE bucket_id = %s AND deleted", [number])
+        regional.execute(f"DELETE FROM {STANDBY_PAIR} WHERE bucket_id = %s", [number])
         if regional.execute(f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s", [number]).fetchone() is None:
             _insert(regional, BUCKET_STATE, {**saved.state, "bucket_id": number, "deleted": False})
         label = f"UPDATE {BUCKET_STATE} SET name = %s, tenant_id = %s, tenant_name = %s WHERE bucket_id = %s"

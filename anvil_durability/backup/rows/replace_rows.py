@@ -14,8 +14,10 @@ from psycopg import sql
 
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.rows.tables import SCHEDULE, TOPOLOGY_TABLES, load
-from dataplane.metadata.database.tables import JOURNAL, PACK_STATE, TASK, TEXT_INDEX, TIER, VECTOR_INDEX
+from dataplane.metadata.database.tables import JOURNAL, PACK_STATE, STANDBY_PAIR, TASK, TEXT_INDEX, TIER, VECTOR_INDEX
 from dataplane.metadata.journal.restored_journal import REQUEST_RECOUNT
+from dataplane.metadata.standby.pair_rows import BYPASS_TRIGGERS
+from dataplane.metadata.standby.pair_states import INSTALL_TRIGGER
 from dataplane.metadata.tasks.kinds import RESTORE_HOLD_DAYS
 
 TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
@@ -57,6 +59,7 @@ _RECENT_TABLES: Final = (
     "control_formerregion",
     "control_promotion",
     "control_promotedrow",
+    "control_bucketstandby",
 )
 """The tables that backups of older versions lack."""
 _PAUSE: Final = (
@@ -72,9 +75,14 @@ _PAUSE: Final = (
 def load_regional(connection: Connection, _region: str, dumps: TableDumps) -> None:
     # Packing starts again and finds the unpacked versions gradually. Staging them all at once would slow clients.
     connection.execute(f"DELETE FROM {PACK_STATE}")
+    connection.execute(BYPASS_TRIGGERS)
     replace_rows(connection, dumps)
     for change in _RESET_DERIVED_STATE:
         connection.execute(change)
+    if connection.execute(f"SELECT FROM {STANDBY_PAIR} LIMIT 1").rowcount:
+        connection.execute("SET CONSTRAINTS ALL IMMEDIATE")  # A table with pending triggers cannot get a new one.
+        while connection.execute(INSTALL_TRIGGER).fetchone() == (True,):
+            pass
 
 
 def load_regional_with_tasks_held(connection: Connection, region: str, dumps: TableDumps) -> None:

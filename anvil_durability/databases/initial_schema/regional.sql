@@ -347,6 +347,64 @@ BEGIN
     SELECT array_agg(blob_id) INTO unused FROM gone WHERE NOT listed ? number::text;
     RETURN unused;
 END $$;
+CREATE FUNCTION public.follow_version(bucket bigint, object_key text, named text, fields jsonb, parts jsonb, content bytea) RETURNS boolean
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    AS $$
+DECLARE
+    v object_version := jsonb_populate_record(NULL::object_version, coalesce(fields, '{}'));
+    blobs uuid[] := array_remove(v.blob_id || ARRAY(SELECT (jsonb_array_elements(parts) ->> 'blob_id')::uuid), NULL);
+    old record := lock_version(bucket, object_key, named);
+    latest record;
+BEGIN
+    IF v.pack_id IS NOT NULL THEN
+        UPDATE pack SET live_bytes = live_bytes + greatest(coalesce(v.compressed_size, v.size), 1024),
+            idle_since = clock_timestamp()
+        WHERE id = v.pack_id;
+        IF NOT FOUND THEN
+            RETURN false;
+        END IF;
+    ELSIF blobs <> '{}' AND NOT lock_shared_blobs(blobs, ARRAY[old.blob_id]) THEN
+        RETURN false;
+    END IF;
+    PERFORM count_blob_references(bucket, blobs, 1);
+    IF old.id IS NOT NULL THEN
+        PERFORM finish_removals(
+            ARRAY[bucket], ARRAY[old.id], ARRAY[bucket], CASE WHEN old.is_current THEN ARRAY[object_key] END
+        );
+    ELSIF fields IS NULL THEN
+        RETURN true;
+    END IF;
+    v.change := nextval('journal_id_seq');
+    IF fields IS NOT NULL THEN
+        latest := lock_version(bucket, object_key, NULL);
+        v.id := nextval('object_version_id_seq');
+        v.bucket_id := bucket;
+        v.key := object_key;
+        v.version_id := named;
+        v.body := content;
+        v.is_current := latest.id IS NULL
+            OR (version_position(latest.created, latest.version_id), latest.version_id COLLATE "C")
+                < (version_position(v.created, named), named);
+        IF v.is_current THEN
+            UPDATE object_version SET is_current = false WHERE id = latest.id;
+        ELSE
+            PERFORM renumber_newer_versions(bucket, object_key, version_position(v.created, named), named);
+        END IF;
+        INSERT INTO object_version SELECT v.*;
+        INSERT INTO version_part
+        SELECT p.* FROM jsonb_array_elements(parts) AS part,
+            jsonb_populate_record(NULL::version_part, part || jsonb_build_object('version_row_id', v.id)) AS p;
+    END IF;
+    INSERT INTO journal (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
+    VALUES (
+        v.change, bucket, coalesce(v.size, old.size), coalesce(v.size, 0) - coalesce(old.size, 0),
+        (fields IS NOT NULL)::integer - (old.id IS NOT NULL)::integer,
+        CASE WHEN fields IS NULL THEN 3 WHEN v.delete_marker THEN 4 ELSE 1 END, object_key, named,
+        coalesce(v.etag, old.etag), '{"followed": true}'
+    );
+    RETURN true;
+END $$;
 CREATE FUNCTION public.guard_refusal(bucket bigint, object_key text, guards jsonb, v record) RETURNS text
     LANGUAGE plpgsql
     AS $$
@@ -423,6 +481,33 @@ BEGIN
             THEN 'unless the current version is as the import last saw it'
     END;
 END $$;
+CREATE FUNCTION public.install_standby_trigger() RETURNS boolean
+    LANGUAGE plpgsql
+    AS $_$
+DECLARE
+    wanted record;
+BEGIN
+    SELECT * INTO wanted FROM (VALUES
+        ('object_version', 'INSERT OR DELETE OR UPDATE OF change, replication, replication_state', $a$'version'$a$),
+        ('upload', 'INSERT OR DELETE OR UPDATE OF completed', $a$'upload'$a$),
+        ('upload_part', 'INSERT', $a$'part'$a$),
+        ('user_lease', 'INSERT OR DELETE OR UPDATE', $a$'user_lease', 'name'$a$),
+        ('put_token', 'INSERT OR DELETE OR UPDATE', $a$'put_token', 'token'$a$),
+        ('rename_token', 'INSERT OR DELETE OR UPDATE', $a$'rename_token', 'token'$a$),
+        ('bucket_state', 'UPDATE OF versioning, object_lock, default_lock_mode', $a$'settings'$a$),
+        ('text_index', 'INSERT OR DELETE OR UPDATE OF definition, fields, language', $a$'settings'$a$),
+        ('iceberg_namespace', 'INSERT', $a$'Iceberg tables'$a$),
+        ('personaldb_group', 'INSERT', $a$'PersonalDB'$a$)
+    ) AS t (name, events, arguments)
+    WHERE NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = t.name::regclass AND tgname = 'standby') LIMIT 1;
+    IF wanted.name IS NOT NULL THEN
+        EXECUTE format(
+            'CREATE OR REPLACE TRIGGER standby AFTER %s ON %I FOR EACH ROW EXECUTE FUNCTION track_standby_change(%s)',
+            wanted.events, wanted.name, wanted.arguments
+        );
+    END IF;
+    RETURN wanted.name IS NOT NULL;
+END $_$;
 CREATE FUNCTION public.is_payload_referenced(bucket bigint, wanted jsonb) RETURNS boolean
     LANGUAGE plpgsql
     AS $$
@@ -585,6 +670,14 @@ BEGIN
     VALUES (upload_row, part_number, (part -> 'size')::bigint, part ->> 'etag', part ->> 'checksum_algorithm',
         part ->> 'checksum_value', part ->> 'checksum_type', new_blob)
     RETURNING created INTO moment;
+END $$;
+CREATE FUNCTION public.queue_standby_change(bucket bigint, item_kind text, item_key text, item_name text) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    INSERT INTO standby_change AS c (bucket_id, kind, key, name, revision)
+    VALUES (bucket, item_kind, item_key, item_name, 1)
+    ON CONFLICT (bucket_id, kind, key, name) DO UPDATE SET revision = c.revision + 1, retry_at = NULL;
 END $$;
 CREATE FUNCTION public.refuse_closed_key() RETURNS trigger
     LANGUAGE plpgsql
@@ -756,6 +849,63 @@ BEGIN
         ORDER BY created LIMIT (receipt -> 'prune_limit')::bigint
         FOR UPDATE SKIP LOCKED
     ));
+    RETURN NULL;
+END $$;
+CREATE FUNCTION public.track_standby_change() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    SET enable_seqscan TO 'off'
+    AS $$
+DECLARE
+    kind CONSTANT text := TG_ARGV[0];
+    bucket bigint;
+    item_key text := '';
+    item_name text := '';
+    is_upkeep boolean := false;  -- Each region does this by itself, so it is never refused.
+    pair record;
+BEGIN
+    IF current_setting('anvil.following', true) = 'on' THEN
+        RETURN NULL;
+    ELSIF kind = 'part' THEN
+        SELECT bucket_id, upload_id, NEW.number INTO bucket, item_key, item_name FROM upload WHERE id = NEW.upload_row_id;
+    ELSE
+        bucket := coalesce(NEW.bucket_id, OLD.bucket_id);
+    END IF;
+    -- A change of the role waits for this lock. The next statement sees one that has come first.
+    PERFORM FROM bucket_state WHERE bucket_id = bucket AND NOT deleted FOR KEY SHARE;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    SELECT role, pairing, is_lasting, held_until INTO pair FROM standby_pair WHERE bucket_id = bucket;
+    IF NOT FOUND OR (pair.role = 'serving' AND pair.pairing IS NULL) THEN
+        RETURN NULL;
+    ELSIF kind = 'version' THEN
+        item_key := coalesce(NEW.key, OLD.key);
+        item_name := coalesce(NEW.version_id, OLD.version_id);
+        is_upkeep := NEW.change IS NOT DISTINCT FROM OLD.change;
+    ELSIF kind = 'upload' THEN
+        item_key := coalesce(NEW.key, OLD.key);
+        item_name := coalesce(NEW.upload_id, OLD.upload_id);
+        is_upkeep := OLD.completed IS NOT NULL;
+    ELSIF kind IN ('user_lease', 'put_token', 'rename_token') THEN
+        item_name := to_jsonb(coalesce(NEW, OLD)) ->> TG_ARGV[1];
+        is_upkeep := TG_OP = 'DELETE';
+    ELSIF kind NOT IN ('part', 'settings') THEN
+        RAISE SQLSTATE '55A03' USING MESSAGE = format('%s cannot be used in it', kind);
+    END IF;
+    IF NOT is_upkeep AND (pair.role <> 'serving' OR pair.held_until > clock_timestamp()) THEN
+        RAISE SQLSTATE '55A02' USING MESSAGE = format('the bucket %s is changing its region', bucket);
+    ELSIF TG_TABLE_NAME = 'bucket_state' THEN
+        IF pair.is_lasting AND NEW.versioning <> 1 THEN
+            RAISE SQLSTATE '55A03' USING MESSAGE = 'its versioning cannot be suspended';
+        END IF;
+    END IF;
+    IF pair.role = 'serving' THEN
+        PERFORM queue_standby_change(bucket, kind, item_key, item_name);
+        IF kind = 'version' THEN
+            PERFORM queue_standby_change(bucket, kind, OLD.key, item_name) WHERE OLD.key <> NEW.key;
+        END IF;
+    END IF;
     RETURN NULL;
 END $$;
 CREATE FUNCTION public.update_version(bucket bigint, object_key text, named text, wanted jsonb, expected_time timestamp with time zone, bypass_governance boolean, OUT refusal text, OUT versioning integer, OUT version_id text, OUT created timestamp with time zone, OUT change bigint, OUT size bigint, OUT etag text, OUT content_type text, OUT headers jsonb, OUT user_metadata jsonb, OUT storage_class text) RETURNS record
@@ -1338,6 +1488,22 @@ ALTER TABLE public.retired_blobs ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDE
     NO MAXVALUE
     CACHE 1
 );
+CREATE TABLE public.returned_version (
+    id bigint NOT NULL,
+    bucket_id bigint NOT NULL,
+    created timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+    key text NOT NULL COLLATE pg_catalog."C",
+    version_id text NOT NULL,
+    outcome text NOT NULL
+);
+ALTER TABLE public.returned_version ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.returned_version_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
 CREATE TABLE public.staged_version (
     version_row_id bigint NOT NULL,
     bucket_id bigint NOT NULL,
@@ -1346,6 +1512,50 @@ CREATE TABLE public.staged_version (
     is_inline boolean NOT NULL,
     storage_class text NOT NULL,
     is_deferred boolean
+);
+CREATE TABLE public.standby_change (
+    id bigint NOT NULL,
+    bucket_id bigint NOT NULL,
+    revision bigint DEFAULT 0 NOT NULL,
+    created timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+    retry_at timestamp with time zone,
+    kind text NOT NULL,
+    key text NOT NULL COLLATE pg_catalog."C",
+    name text NOT NULL COLLATE pg_catalog."C",
+    problem text,
+    "position" jsonb
+);
+ALTER TABLE public.standby_change ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.standby_change_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.standby_contact (
+    region text NOT NULL,
+    answered timestamp with time zone NOT NULL,
+    delays jsonb NOT NULL
+);
+CREATE TABLE public.standby_pair (
+    bucket_id bigint NOT NULL,
+    bucket_created timestamp with time zone NOT NULL,
+    role text NOT NULL,
+    term bigint NOT NULL,
+    pairing uuid,
+    partner text DEFAULT ''::text NOT NULL,
+    is_lasting boolean DEFAULT false NOT NULL,
+    is_ending boolean DEFAULT false NOT NULL,
+    held_until timestamp with time zone,
+    round_begun bigint DEFAULT 0 NOT NULL,
+    round_done bigint DEFAULT 0 NOT NULL,
+    comparison bigint DEFAULT 0 NOT NULL,
+    compare_after jsonb,
+    is_outdated boolean DEFAULT false NOT NULL,
+    was_complete boolean DEFAULT false NOT NULL,
+    has_gaps boolean DEFAULT false NOT NULL,
+    problem text DEFAULT ''::text NOT NULL
 );
 CREATE TABLE public.statistics (
     starts timestamp with time zone NOT NULL,
@@ -1665,12 +1875,13 @@ INSERT INTO public.django_migrations VALUES
 	(66, 'metadata', '0066_split_change_keys', now()),
 	(67, 'metadata', '0067_global_copy', now()),
 	(68, 'metadata', '0068_first_region_name', now()),
-	(69, 'metadata', '0069_promotions', now());
+	(69, 'metadata', '0069_promotions', now()),
+	(70, 'metadata', '0070_standbys', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 69, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 70, true);
 SELECT pg_catalog.setval('public.global_copy_change_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
@@ -1681,6 +1892,8 @@ SELECT pg_catalog.setval('public.pack_garbage_id_seq', 1, false);
 SELECT pg_catalog.setval('public.personaldb_group_id_seq', 1, false);
 SELECT pg_catalog.setval('public.personaldb_key_id_seq', 1, false);
 SELECT pg_catalog.setval('public.retired_blobs_id_seq', 1, false);
+SELECT pg_catalog.setval('public.returned_version_id_seq', 1, false);
+SELECT pg_catalog.setval('public.standby_change_id_seq', 1, false);
 SELECT pg_catalog.setval('public.task_id_seq', 1, false);
 SELECT pg_catalog.setval('public.text_index_id_seq', 1, false);
 SELECT pg_catalog.setval('public.tier_id_seq', 1, false);
@@ -1761,8 +1974,18 @@ ALTER TABLE ONLY public.rename_token
     ADD CONSTRAINT rename_token_pkey PRIMARY KEY (bucket_id, token);
 ALTER TABLE ONLY public.retired_blobs
     ADD CONSTRAINT retired_blobs_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.returned_version
+    ADD CONSTRAINT returned_version_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.staged_version
     ADD CONSTRAINT staged_version_pkey PRIMARY KEY (version_row_id);
+ALTER TABLE ONLY public.standby_change
+    ADD CONSTRAINT standby_change_item UNIQUE (bucket_id, kind, key, name);
+ALTER TABLE ONLY public.standby_change
+    ADD CONSTRAINT standby_change_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.standby_contact
+    ADD CONSTRAINT standby_contact_pkey PRIMARY KEY (region);
+ALTER TABLE ONLY public.standby_pair
+    ADD CONSTRAINT standby_pair_pkey PRIMARY KEY (bucket_id);
 ALTER TABLE ONLY public.statistics
     ADD CONSTRAINT statistics_pkey PRIMARY KEY (subject, starts, minutes);
 ALTER TABLE ONLY public.store_number
@@ -1855,6 +2078,8 @@ CREATE INDEX put_token_created ON public.put_token USING btree (created);
 CREATE INDEX rename_token_created ON public.rename_token USING btree (created);
 CREATE INDEX retired_blobs_by_creation ON public.retired_blobs USING btree (first_created);
 CREATE INDEX retired_blobs_by_time ON public.retired_blobs USING btree (retired);
+CREATE INDEX returned_version_by_age ON public.returned_version USING btree (created);
+CREATE INDEX returned_version_by_bucket ON public.returned_version USING btree (bucket_id, id);
 CREATE INDEX staged_version_by_age ON public.staged_version USING btree (is_inline, since);
 CREATE INDEX staged_version_by_bucket ON public.staged_version USING btree ((
 CASE
@@ -1862,6 +2087,8 @@ CASE
     WHEN is_inline THEN 1
     ELSE 0
 END), bucket_id, storage_class, since);
+CREATE INDEX standby_change_by_age ON public.standby_change USING btree (bucket_id, created);
+CREATE INDEX standby_contact_region_0e2703bb_like ON public.standby_contact USING btree (region text_pattern_ops);
 CREATE INDEX statistics_age ON public.statistics USING btree (minutes, starts);
 CREATE INDEX task_by_subqueue ON public.task USING btree (kind, ((dead)::integer), ((COALESCE(('bucket/'::text || COALESCE((payload ->> 'bucket'::text), (payload ->> 'bucket_id'::text))), ('webhook/'::text || (payload ->> 'webhook'::text)), ''::text) ||
 CASE

@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 from django.db import transaction
 from django.db.models import Q
 
-from control.models import Bucket, BucketDocument, EncryptionKey, Region
+from control.models import Bucket, BucketDocument, BucketStandby, EncryptionKey, Region
 from control.naming import first_names
 from control.services.accounts import encryption_keys
 from control.services.origin import AuditOrigin
@@ -41,7 +41,9 @@ def delete(key: EncryptionKey, *, region: str, origin: AuditOrigin) -> None:
         if closed_keys.closed_since(key_id) != closed_at:
             raise Conflict(f"The encryption key {str(key)!r} was used while it was being deleted. Try again.")
         row.released_in = sorted({*(row.released_in or ()), region})
-        regions = Region.objects.filter(Q(buckets__tenant_id=key.tenant_id) | Q(has_unclaimed_buckets=True))
+        with_standbys = BucketStandby.objects.filter(bucket__tenant_id=key.tenant_id).values("region_id")
+        is_user = Q(buckets__tenant_id=key.tenant_id) | Q(pk__in=with_standbys)
+        regions = Region.objects.filter(is_user | Q(has_unclaimed_buckets=True))
         waiting = sorted(set(regions.values_list("name", flat=True).distinct()).difference(row.released_in))
         if not waiting:
             encryption_keys.remove(row, origin=origin)
@@ -99,7 +101,7 @@ def _reopen(key_ids: list[str]) -> None:
 def _label_buckets(tenant_id: int, region: str) -> dict[int, str]:
     """Describe the region's buckets that may be the tenant's by ID, including those that the global database lacks."""
     states = BucketStateRow.objects.filter(Q(tenant_id=tenant_id) | Q(tenant_id=None), deleted=False)
-    known = Bucket.objects.filter(tenant_id=tenant_id, region__name=region)
+    known = Bucket.objects.filter(Q(region__name=region) | Q(standby__region__name=region), tenant_id=tenant_id)
     return {pk: f"the unclaimed bucket {name or str(pk)!r}" for pk, name in states.values_list("pk", "name")} | {
         pk: f"the bucket {name!r}" for pk, name in known.values_list("pk", "name")
     }

@@ -21,13 +21,14 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from control.deployment import RegionalServices
-from control.models import Bucket, BucketPhase, OutboxEntry, OutboxKind
+from control.models import Bucket, BucketPhase, BucketStandby, OutboxEntry, OutboxKind
 from control.services import audit
 from control.services.buckets import creation_rows
 from control.services.invalidations import InvalidationKind, notify_nodes, publish_invalidation
 from control.services.names import reuse
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind, NewBucketState, Versioning
+from dataplane.contracts.standby import HasStandby
 from dataplane.errors import (
     BucketAlreadyExists,
     InvalidArgument,
@@ -111,6 +112,8 @@ def begin_delete(bucket: Bucket, *, origin: AuditOrigin) -> OutboxEntry:
         row = _locked(bucket.pk)
         if row is None:
             raise NoSuchBucket(bucket.name)
+        if BucketStandby.objects.filter(bucket=row).exists():  # It may have versions that the bucket lacks.
+            raise HasStandby("it cannot be deleted")
         if row.state != BucketPhase.DELETING:
             row.state = BucketPhase.DELETING
             row.save(update_fields=["state"])

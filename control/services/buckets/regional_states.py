@@ -12,7 +12,7 @@ from control.services.accounts import key_deletion
 from control.services.buckets import bucket_phases, unclaimed_buckets
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from dataplane.metadata.buckets.bucket_states import LABEL, REVIVE, state_parameters
-from dataplane.metadata.models import BucketStateRow
+from dataplane.metadata.models import BucketStateRow, StandbyPairRow
 
 _PAGE_SIZE: Final = 5000
 
@@ -55,6 +55,8 @@ def _revive(bucket_id: int) -> None:
         rows = Bucket.objects.select_for_update(of=("self",)).select_related("tenant", "region")
         if (bucket := rows.filter(pk=bucket_id, state=BucketPhase.READY).first()) is None:
             return
+        if StandbyPairRow.objects.filter(pk=bucket_id, term__gt=bucket.term).exists():
+            return  # The bucket has moved, and its new region corrects the global row.
         # The objects of such a bucket were in another database. A restore brings them back, and needs an empty region.
         is_from_before = bucket.created_at < (bucket.region.database_since or bucket.created_at)
         if is_from_before and not BucketStateRow.objects.filter(pk=bucket_id).exists():

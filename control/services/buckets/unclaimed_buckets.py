@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Final
 
 from django.db import IntegrityError, transaction
-from django.db.models import Count, Sum
+from django.db.models import Count, Q, Sum
 
 from control.deployment import RegionalServices
 from control.models import Bucket, BucketDocument, BucketPhase, Region, Tenant
@@ -24,7 +24,7 @@ from dataplane.access.acl import Ownership
 from dataplane.access.rules import BLOCK_SETTINGS
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import Conflict, InvalidArgument, NoSuchResource, TooManyBuckets
-from dataplane.metadata.models import BucketStateRow, VectorBucketRow
+from dataplane.metadata.models import BucketStateRow, StandbyPairRow, VectorBucketRow
 from dataplane.metadata.models.vector import SYNTHETIC_TENANT_BASE
 
 _VECTORS: Final = "vectors/"
@@ -65,7 +65,8 @@ def find(region: str) -> list[UnclaimedBucket]:
 
 
 def _object_buckets(region: str) -> list[UnclaimedBucket]:
-    states, buckets = BucketStateRow.objects.filter(deleted=False), Bucket.objects.filter(region__name=region)
+    states = BucketStateRow.objects.filter(deleted=False)
+    buckets = Bucket.objects.filter(Q(region__name=region) | Q(standby__region__name=region))
     digest = {"count": Count("pk"), "sum": Sum("pk")}
     if states.aggregate(**digest) == buckets.aggregate(**digest):
         return []
@@ -159,7 +160,14 @@ def _owner(found: UnclaimedBucket, chosen: Tenant | None) -> Tenant:
 def _create_global_row(found: UnclaimedBucket, name: str, owner: Tenant, region: str) -> None:
     if owner.buckets.count() >= owner.bucket_limit:
         raise TooManyBuckets(owner.bucket_limit)
-    if other := Bucket.objects.filter(pk=found.number).select_related("region").first():
+    pair = StandbyPairRow.objects.filter(pk=found.number).first()
+    other = Bucket.objects.filter(pk=found.number).select_related("region").first()
+    if other is not None and pair is not None and pair.bucket_created == other.created_at:
+        raise Conflict(
+            f"The region {other.region.name!r} has taken over the bucket {other.name!r}. To give it what only this "
+            f"region has, run `anvil admin standbys add --bucket {other.name} --region {region}` on one of its nodes."
+        )
+    if other is not None:
         raise Conflict(
             f"The bucket {other.name!r} of the region {other.region.name!r} has the ID {found.number} too. Move its "
             "objects to a new bucket and delete it first."
@@ -172,7 +180,8 @@ def _create_global_row(found: UnclaimedBucket, name: str, owner: Tenant, region:
         region=get_region(region),
         object_lock=state.get().object_lock,
         state=BucketPhase.READY,
-        created_at=found.created,
+        created_at=pair.bucket_created if pair else found.created,
+        term=pair.term + 1 if pair else 0,
     )
     BucketDocument.objects.bulk_create(
         BucketDocument(bucket=bucket, kind=kind, name="", text=text) for kind, text in PRIVATE_SETTINGS.items()

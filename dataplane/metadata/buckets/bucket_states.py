@@ -11,6 +11,7 @@ from typing import Any
 from django.db import OperationalError, connections, transaction
 
 from dataplane.contracts.buckets import NewBucketState
+from dataplane.contracts.standby import Role
 from dataplane.errors import MetadataUnavailable, OperationAborted
 from dataplane.metadata.database.tables import (
     BUCKET_STATE,
@@ -18,6 +19,7 @@ from dataplane.metadata.database.tables import (
     ICEBERG_TABLE,
     OBJECT_VERSION,
     PERSONALDB_GROUP,
+    STANDBY_PAIR,
     statement,
 )
 from dataplane.metadata.tasks.kinds import TaskKind
@@ -74,10 +76,11 @@ RETIRE = statement(
     """
 )
 
-# The bucket is empty, so its Iceberg tables have already lost their files.
+# The bucket is empty, so its Iceberg tables have already lost their files. It has no standby either.
 DELETE_CATALOG = statement(
     f"""
     WITH tables AS (DELETE FROM {ICEBERG_TABLE} WHERE bucket_id = %(bucket_id)s)
+    , pair AS (DELETE FROM {STANDBY_PAIR} WHERE bucket_id = %(bucket_id)s AND role = '{Role.SERVING}')
     DELETE FROM {ICEBERG_NAMESPACE} WHERE bucket_id = %(bucket_id)s
     """
 )

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Hashable, Sequence
 from dataclasses import dataclass
 from typing import Generic, TypeVar, cast
 
+from dataplane.contracts.standby import BucketSwitching
 from dataplane.errors import Overloaded, Unavailable
 from dataplane.runtime.fairness.fair_queue import Entry, FairQueue
 from dataplane.runtime.fairness.requester import NO_REQUESTER, Flow, current_requester
@@ -154,7 +155,7 @@ class Batcher(Generic[Item, Outcome]):
         try:
             outcomes = await self._run([item for item, _ in batch])
         except Exception as error:  # Errors go to the callers and must not end this task.
-            if len(batch) == 1 or isinstance(error, Unavailable):
+            if len(batch) == 1 or (isinstance(error, Unavailable) and not isinstance(error, BucketSwitching)):
                 for _, future in batch:
                     if not future.done():
                         future.set_exception(error)

@@ -23,6 +23,7 @@ from psycopg.pq import TransactionStatus
 from psycopg.rows import TupleRow
 from psycopg_pool import AsyncConnectionPool, PoolClosed, PoolTimeout, TooManyRequests
 
+from dataplane.contracts.standby import BucketSwitching, HasStandby
 from dataplane.errors import DomainError, InvalidArgument, MetadataUnavailable, OperationAborted, Overloaded
 from dataplane.metadata.database import session_settings
 from dataplane.metadata.database.arrays import register_types
@@ -531,6 +532,10 @@ def domain_error(error: Exception) -> DomainError | None:
             return MetadataUnavailable(str(error))
         case pg.DeadlockDetected() | pg.SerializationFailure() | pg.LockNotAvailable():
             return OperationAborted("the object")
+        case psycopg.Error(sqlstate="55A02"):  # See track_standby_change in standby/functions.sql.
+            return BucketSwitching()
+        case psycopg.Error(sqlstate="55A03"):
+            return HasStandby(_error_message(error))
         case UnicodeEncodeError():
             return InvalidArgument("text", error.object, "it has characters that UTF-8 cannot encode")
         case pg.UniqueViolation() if (error.diag.constraint_name or "").endswith("_pkey"):

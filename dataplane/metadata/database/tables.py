@@ -36,7 +36,11 @@ from dataplane.metadata.models import (
     PutTokenRow,
     RenameTokenRow,
     RetiredBlobsRow,
+    ReturnedVersionRow,
     StagedVersionRow,
+    StandbyChangeRow,
+    StandbyContactRow,
+    StandbyPairRow,
     StatisticsRow,
     TaskRow,
     TextIndexRow,
@@ -107,7 +111,11 @@ PERSONALDB_KEY = PersonalDbKeyRow._meta.db_table
 PUT_TOKEN = PutTokenRow._meta.db_table
 RENAME_TOKEN = RenameTokenRow._meta.db_table
 RETIRED_BLOBS = RetiredBlobsRow._meta.db_table
+RETURNED_VERSION = ReturnedVersionRow._meta.db_table
 STAGED_VERSION = StagedVersionRow._meta.db_table
+STANDBY_CHANGE = StandbyChangeRow._meta.db_table
+STANDBY_CONTACT = StandbyContactRow._meta.db_table
+STANDBY_PAIR = StandbyPairRow._meta.db_table
 STATISTICS = StatisticsRow._meta.db_table
 TASK = TaskRow._meta.db_table
 TEXT_INDEX = TextIndexRow._meta.db_table

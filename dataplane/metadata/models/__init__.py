@@ -35,6 +35,7 @@ from dataplane.metadata.models.put_token import PutTokenRow
 from dataplane.metadata.models.queue import LeaseRow, TaskRow
 from dataplane.metadata.models.region import GlobalCopyChangeRow, GlobalCopyRow, RegionLabelRow, StoreNumberRow
 from dataplane.metadata.models.rename_token import RenameTokenRow
+from dataplane.metadata.models.standby import ReturnedVersionRow, StandbyChangeRow, StandbyContactRow, StandbyPairRow
 from dataplane.metadata.models.statistics import StatisticsRow
 from dataplane.metadata.models.text_index import IndexDocumentRow, IndexPassageRow, TextIndexRow
 from dataplane.metadata.models.tier import BlobUserRow, TierCopyRow, TierRow
@@ -72,7 +73,11 @@ __all__ = [
     "RegionLabelRow",
     "RenameTokenRow",
     "RetiredBlobsRow",
+    "ReturnedVersionRow",
     "StagedVersionRow",
+    "StandbyChangeRow",
+    "StandbyContactRow",
+    "StandbyPairRow",
     "StatisticsRow",
     "StoreNumberRow",
     "TaskRow",

@@ -10,9 +10,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 
+from dataplane.contracts.standby import Role
 from dataplane.metadata.database.deadline_guard import write_before
 from dataplane.metadata.database.pool import Connection, MetadataPool
-from dataplane.metadata.database.tables import BUCKET_STATE, UPLOAD, UPLOAD_PART, statement
+from dataplane.metadata.database.tables import BUCKET_STATE, STANDBY_PAIR, UPLOAD, UPLOAD_PART, statement
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.metadata.uploads.multipart import IS_OPEN, PRUNE_COMPLETED
 
@@ -22,6 +23,7 @@ OLD_UPLOADS = statement(
     SELECT id, created FROM {UPLOAD}
     WHERE completed IS NULL AND created < now() - make_interval(secs => %(idle_seconds)s::float8)
         AND (created, id) > (coalesce(%(after_created)s::timestamptz, '-infinity'), %(after_id)s::bigint)
+        AND (SELECT role = '{Role.SERVING}' FROM {STANDBY_PAIR} p WHERE p.bucket_id = {UPLOAD}.bucket_id) IS NOT FALSE
     ORDER BY created, id
     LIMIT %(limit)s::bigint
     """

@@ -8,6 +8,8 @@ Triggers on `object_version` do what no writer may forget. Each is in the `trigg
   than STANDARD. They write PlaceBlob tasks, `staged_version`, and `blob_user`, which leads from a blob to its versions.
 - `transition_insert` and `transition_update` (metadata/tiers) queue a ReportMove task if the class is that of a tier.
 - `closed_key` (metadata/buckets) refuses a version under a named key that is being deleted.
+- `standby` (metadata/standby/functions.sql) exists once the region has had a standby. It queues each change of a bucket
+  that has one, and refuses it unless the region serves that bucket.
 - `warehouse_update` and `warehouse_delete` (tables) fire when a version gives up its blobs in a bucket with Iceberg
   namespaces, except by packing. They keep the blobs for the metadata snapshots, even on full drives.
 """

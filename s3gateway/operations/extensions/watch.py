@@ -150,9 +150,10 @@ class _CallerBuckets:
     def __init__(self, call: Call, tenant_id: int) -> None:
         self._call = call
         self._tenant_id = tenant_id
+        self._known: set[int] = set()
 
     async def current(self) -> Sequence[BucketRecord]:
-        """Return the tenant's buckets in this region.
+        """Return the tenant's buckets in this region, and those that have left it, which have not been removed.
 
         Raises `AccessDenied` if the request is no longer authorized, and `InvalidArgument` if there are too many
         buckets.
@@ -163,7 +164,9 @@ class _CallerBuckets:
         buckets = await call.directory.list_buckets(self._tenant_id, limit=MAX_BUCKETS + 1)
         if len(buckets) > MAX_BUCKETS:
             raise InvalidArgument("bucket", "", f"The tenant has more than {MAX_BUCKETS:,} buckets; name one to watch")
-        return [bucket for bucket in buckets if bucket.region == call.settings.region]
+        found = [bucket for bucket in buckets if bucket.region == call.settings.region or bucket.id in self._known]
+        self._known = {bucket.id for bucket in found}
+        return found
 
     async def permission(self, bucket: BucketRecord) -> WatchPermission | None:
         return await _permission(self._call, bucket)

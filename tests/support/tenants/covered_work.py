@@ -66,6 +66,8 @@ COMMANDS: Final = (
     *(f"{noun}_list --limit 20" for noun in ("tenants", "buckets", "apps", "credentials", "policies", "keys", "users")),
     *(f"{noun}_list" for noun in ("audit", "leases", "logs", "nodes", "regions", "remotes", "stores", "tasks")),
     "buckets_list_unclaimed",
+    "standbys_list",
+    "standbys_list_returned --bucket source",
     "tiers_list",
     "webhooks_list",
     "apply {folder}/apply.yaml",
@@ -104,6 +106,9 @@ EXEMPT_COMMANDS: Final = {
     "It needs a restored global database, and compares all buckets of the region by design.": "buckets_reclaim",
     "It needs a deleted region, and writes only that region's nodes and stores.": "regions_reinstate",
     "It pauses a running region, and reads every stored policy by design.": "regions_rename",
+    "It needs a second region, and reads only the buckets that have a standby.": (
+        "buckets_move regions_failover standbys_add standbys_remove standbys_switch"
+    ),
     "It loads the whole global database by design.": "regions_promote",
     "It creates a temporary tenant and sends S3 requests, which are both measured.": "smoke speedtest",
 }
@@ -128,9 +133,10 @@ JOBS: Final = (
 EXEMPT_JOBS: Final = {
     _CLUSTER: (
         "count-gossip database-peers find-members measure-clock member-agent pod-succession refuse-removed "
-        "remember-members tell-members handover home-route name-members"
+        "remember-members tell-members handover home-route name-members watch-other-regions watch-own-region"
     ),
     "It runs only with several regions, and reads the rows that have changed.": "global-copy",
+    "It works only with several regions, and reads only the buckets that have a standby.": "standbys",
     "It measures the machine, and reads no rows.": "measure-flush measure-scheduling",
     "They work only on a nearly full drive, and on whole files by design.": "shrink-database free-removed-wal",
     "It reads a status file, and no rows.": "database-ports",

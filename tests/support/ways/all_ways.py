@@ -23,6 +23,7 @@ EXEMPT_JOBS: Final[Mapping[str, ExemptWork]] = {
     "lease text-indexes-2": ExemptWork.INDEXING,
     "lease vectors": ExemptWork.INDEXING,
     "task EmbedDocuments": ExemptWork.INDEXING,
+    "lease standbys": ExemptWork.STANDBY,
     "task BackUpBlobs": ExemptWork.BACKUP,
     "lease backup": ExemptWork.BACKUP,
     "lease metadata-snapshot": ExemptWork.BACKUP,

@@ -35,7 +35,7 @@ class RegionLifecycleRules:
 
     async def of_bucket(self, bucket_id: int) -> tuple[BucketRecord, str] | None:
         found = await in_thread(bucket_records_with, DocumentKind.LIFECYCLE, [bucket_id])
-        return found[0] if found else None
+        return found[0] if found and found[0][0].region == self._region else None
 
     async def replication(self, bucket_id: int) -> ReplicationConfig | None:
         found = await in_thread(bucket_records_with, DocumentKind.REPLICATION, [bucket_id])

@@ -14,15 +14,14 @@ from anvil_durability.databases.in_thread import in_thread
 from anvil_site.configuration.options import Options
 from control.deployment import get_deployment
 from control.directory.subscriptions import (
-    bucket_ids_with,
-    bucket_ids_with_minio_format,
+    notifying_bucket_ids,
     open_webhook,
     remote_ids,
     report_webhook,
     subscribed_buckets,
     webhook_ids,
 )
-from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.notifications.delivery import WebhookEndpoint, WebhookSender
@@ -45,7 +44,7 @@ class RegionSubscriptions:
         self._region = region
 
     async def bucket_ids(self) -> Sequence[int]:
-        return await in_thread(bucket_ids_with, DocumentKind.NOTIFICATION, self._region)
+        return await in_thread(notifying_bucket_ids, self._region)
 
     async def of(self, bucket_ids: Collection[int]) -> Sequence[SubscribedBucket]:
         return await in_thread(subscribed_buckets, bucket_ids)
@@ -55,7 +54,7 @@ class MinioSubscriptions(RegionSubscriptions):
     """Reads only the configurations that have a subscription in MinIO's format."""
 
     async def bucket_ids(self) -> Sequence[int]:
-        return await in_thread(bucket_ids_with_minio_format, self._region)
+        return await in_thread(lambda: notifying_bucket_ids(self._region, minio_format=True))
 
 
 class WebhookLoader:

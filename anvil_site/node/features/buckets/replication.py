@@ -38,7 +38,8 @@ class RegionBuckets:
         return await in_thread(bucket_ids_with, DocumentKind.REPLICATION, self._region)
 
     async def of(self, bucket_ids: Collection[int]) -> Sequence[tuple[BucketRecord, str]]:
-        return await in_thread(bucket_records_with, DocumentKind.REPLICATION, bucket_ids)
+        found = await in_thread(bucket_records_with, DocumentKind.REPLICATION, bucket_ids)
+        return [(bucket, text) for bucket, text in found if bucket.region == self._region]
 
     async def named(self, name: str) -> BucketRecord | None:
         found = await in_thread(load_bucket, name)

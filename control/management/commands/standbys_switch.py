@@ -1,0 +1,30 @@
+"""Exchanges the roles of a bucket's region and its standby."""
+
+from __future__ import annotations
+
+import os
+from argparse import ArgumentParser
+from typing import Any
+
+from control.management.output import ControlCommand
+
+
+class Command(ControlCommand):
+    help = (
+        "Let a bucket's standby serve it, and make its present region the standby. Writes pause for a few seconds, and "
+        "nothing is lost. Run this on a node of the bucket's region."
+    )
+    modifies_state = True
+
+    def arguments(self, parser: ArgumentParser) -> None:
+        parser.add_argument("--bucket", required=True)
+
+    def run(self, **options: Any) -> None:
+        from control.services.lookup import get_bucket
+        from control.services.standbys import switching
+        from dataplane.runtime import failpoints
+
+        failpoints.arm_from(os.environ)
+        bucket = get_bucket(options["bucket"])
+        region = switching.switch(bucket, origin=self.origin(options), report=self.stderr.write)
+        self.show({"bucket": bucket.name, "region": region, "standby": bucket.region.name})

@@ -1,0 +1,1 @@
+"""The queries of buckets with a standby."""
