@@ -10,10 +10,14 @@ import statistics
 import time
 from collections import defaultdict
 from collections.abc import Iterator
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
+from anvil_durability.databases.postgres import REGIONAL_DATABASE
+from tests.model.regions.clients import VERSIONING
+from tests.support.cluster.added_regions import connect
 from tests.support.cluster.distant_regions import cut, two_regions
 from tests.support.cluster.site_timings import (
     WRITES_PER_SECOND,
@@ -34,7 +38,9 @@ PAUSE = "longest pause at the site that is cut off (s)"
 SLOWDOWN = "median time of its requests during the cuts, relative to before"
 REVOCATION = "from a revocation to its effect at the other site, at most (s)"
 DELAY = f"delay of a copy at {WRITES_PER_SECOND} writes a second, 99th percentile (s)"
-TARGETS = {PAUSE: 5.0, SLOWDOWN: 1.2, REVOCATION: 1.0, DELAY: 2.0}
+SWITCH = "longest pause of writes in a planned switch (s)"
+FAILOVER = "from the failover command to the first write under the old name (s)"
+TARGETS = {PAUSE: 5.0, SLOWDOWN: 1.2, REVOCATION: 1.0, DELAY: 2.0, SWITCH: 5.0, FAILOVER: 30.0}
 
 Figures = dict[str, dict[str, float]]
 """By product and row."""
@@ -103,6 +109,40 @@ def test_a_region_that_is_cut_off_fails_over_and_restarts(tmp_path: Path) -> Non
             lambda: not survivor.anvil("cluster status", check=False).returncode, "all is well", READY_SECONDS, 2
         )
         assert len(home.machines[0].database_status.members) == 1
+
+
+def test_a_standby_follows_closely_and_takes_over_quickly(tmp_path: Path, figures: Figures) -> None:
+    with two_regions(tmp_path, (3, 1), ROUND_TRIP_SECONDS) as (home, europe):
+        near, far = home.machines[0], europe.machines[0]
+        here, there = home.app(near), europe.app(far)
+        await_link(here, "steady")
+        assert here.raw("PUT", "/steady", "versioning", body=VERSIONING).status == 200
+        near.anvil("admin standbys add --bucket steady --region europe")
+        wait_until(lambda: "following" in far.anvil("admin standbys list").stdout, "it follows", pause_seconds=1)
+        with connect(far.layout, REGIONAL_DATABASE) as standby:  # No client can read a standby.
+            keys = "SELECT key FROM object_version"
+            delays = replication_delays(here, "steady", lambda: [key for (key,) in standby.execute(keys)])
+
+        writers = Writer(here, "steady"), Writer(there, "steady")
+        with writers[0].running(), writers[1].running():
+            for machine, region in ((near, 1), (far, 0)):
+                writers[1 - region].watch(2)
+                machine.anvil("admin standbys switch --bucket steady")
+                writers[region].watch(2)
+        ends = sorted(end for writer in writers for _, end in writer.pairs)
+        pause = max(later - earlier for earlier, later in pairwise(ends))
+
+        with cut(home, europe):
+            began = time.monotonic()
+            far.anvil("admin regions promote --yes")
+            promoted = time.monotonic()
+            far.anvil("admin regions failover --name us-east-1 --yes")
+            wait_until(lambda: there.raw("PUT", "/steady/after-failover").status == 200, "the standby takes writes")
+            failover = time.monotonic() - promoted
+            print(f"The promotion before the failover took {promoted - began:.1f} s.")
+            assert here.raw("PUT", "/steady/cut-off").status == 200
+        wait_until(lambda: there.raw("GET", "/steady/cut-off").status == 200, "the first region returns", 300, 1)
+        record(figures, {DELAY: percentile_99(delays), SWITCH: pause, FAILOVER: failover})
 
 
 def test_minio_goes_through_the_same_cuts(tmp_path: Path, figures: Figures) -> None:

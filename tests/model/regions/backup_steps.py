@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import random
 
-from tests.model.regions import access_steps, link_steps
+from tests.model.regions import access_steps, link_steps, standby_steps
 from tests.model.regions.bucket_steps import reclaim_buckets
 from tests.model.regions.deployment import Region
-from tests.model.regions.reference import Access
+from tests.model.regions.reference import Access, Contents
 from tests.model.regions.world import Backup, World
 
 
@@ -26,6 +26,7 @@ def restore(world: World, chance: random.Random) -> None:
     deployment = world.deployment
     region = chance.choice(deployment.regions)
     backup, survivor = _choose_backup(world, region, chance), deployment.other(region)
+    standby_steps.await_standbys(world)
     with world.traffic(chance, survivor):
         deployment.destroy(region)
         if region is deployment.added:
@@ -50,6 +51,9 @@ def restore_both(world: World, chance: random.Random) -> None:
     _restore_first_region(world, newer)
     _restore_added_region(world, older)
     _go_back(world, newer)
+    for bucket, pair in world.pairs.items():
+        nothing = Contents(is_versioned=True, written=pair.sides[pair.home].written)
+        pair.sides[pair.home] = newer.paired.get(bucket, nothing).copy()
     _reconcile(world)
 
 
@@ -62,10 +66,14 @@ def _reunite(world: World, chance: random.Random) -> None:
 def _back_up(world: World, region: Region, chance: random.Random) -> Backup:
     place = world.directory / f"backup-{len(world.backups)}"
     place.mkdir()
+    if world.is_connected:
+        standby_steps.await_standbys(world)
     region.command(f"backup create {place}")
+    certain = {name: pair for name, pair in world.pairs.items() if world.is_connected or pair.home == region.name}
+    paired = {name: pair.sides[pair.home].copy() for name, pair in certain.items()}
     first = world.deployment.first.name
     valid = frozenset(name for name, key in world.model.keys.items() if key.access[first] is not Access.REFUSED)
-    world.backups.append(backup := Backup(region.name, place, world.model.copy(), valid))
+    world.backups.append(backup := Backup(region.name, place, world.model.copy(), valid, paired))
     world.check(chance)
     return backup
 
@@ -107,6 +115,9 @@ def _go_back(world: World, backup: Backup) -> None:
 def _reconcile(world: World) -> None:
     """Buckets that only a regional database has are unclaimed, and those that only the global one has are empty."""
     world.await_link()
+    for pair in world.pairs.values():
+        pair.may_revive = True
+    standby_steps.await_standbys(world)
     for region in world.deployment.regions:
         held, named = {*world.model.contents[region.name]}, {*world.model.buckets_of(region.name)}
         reclaim_buckets(world, region, held - named)

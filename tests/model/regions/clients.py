@@ -23,12 +23,12 @@ VERSIONING = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfi
 
 
 def send(app: App, method: str, path: str, query: str = "", body: bytes = b"") -> Reply | None:
-    """Return the response, or None if the region is unreachable or asks for a retry."""
+    """Return the response, or None if the region is unreachable, asks for a retry, or names another."""
     try:
         reply = app.raw(method, path, query, body=body)
     except (OSError, http.client.HTTPException):
         return None
-    return None if reply.status == 503 else reply
+    return None if reply.status in (301, 503) else reply
 
 
 def change(region: Region, bucket: str, contents: Contents, chance: random.Random, *, only_creates: bool) -> bool:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.model.regions import access_steps, backup_steps, bucket_steps, link_steps
+from tests.model.regions import access_steps, backup_steps, bucket_steps, link_steps, standby_steps
 from tests.model.regions.deployment import Deployment
 from tests.model.regions.world import World
 from tests.model.steps import Step, each_step
@@ -27,7 +27,10 @@ KINDS: dict[str, Callable[[World, random.Random], None]] = {
         link_steps.cut,
         link_steps.mend,
         link_steps.restart,
+        link_steps.fail_over,
         link_steps.give_up,
+        standby_steps.switch,
+        standby_steps.switch_all,
         backup_steps.back_up,
         backup_steps.restore,
         backup_steps.restore_both,
@@ -37,7 +40,8 @@ _CHANGES = "grant revoke create_bucket delete_bucket"
 _STORIES = (
     ("grant", "cut", "revoke", "restart", f"restart {_CHANGES}", "mend"),
     ("grant", "give_up", "revoke", f"restart {_CHANGES}", "mend"),
-    ("back_up", "create_bucket", "revoke", "grant delete_bucket", "restore restore restore_both", "cut restart"),
+    ("switch", "back_up switch", "fail_over", f"restart back_up {_CHANGES}", "mend", "switch"),
+    ("back_up", "create_bucket", "revoke", "switch grant delete_bucket", "restore restore restore_both", "cut restart"),
 )
 """A story takes one name from each of its strings."""
 
@@ -57,9 +61,12 @@ def run(directory: Path, steps: Sequence[Step], done: list[Step] | None = None) 
         for region in world.deployment.regions:
             for kind in ("plain", "versioned"):
                 world.create_bucket(region, kind)
+        standby_steps.create_pairs(world)
+        standby_steps.await_standbys(world)
         _take(world, Step("grant", 0))
         each_step(steps, lambda step: _take(world, step), done)
-        _take(world, Step("mend", 0), reads_all=True)
+        _take(world, Step("mend", 0))
+        _take(world, Step("switch_all", 0), reads_all=True)
         revoked = sum(key.is_revoked for key in world.model.keys.values())
         print(f"  {world.acknowledged} changes were acknowledged, and {revoked} keys revoked", flush=True)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 from tests.model.reference import require
-from tests.model.regions import access_steps
+from tests.model.regions import access_steps, standby_steps
 from tests.model.regions.bucket_steps import reclaim_buckets
 from tests.model.regions.world import World
 
@@ -31,15 +31,23 @@ def mend(world: World, chance: random.Random) -> None:
         deployment.mend()
         if not world.is_given_up:
             world.await_link()
-            return
-        if not added.is_running:
-            added.machine.start()
-        added.await_exit()
+        else:
+            if not added.is_running:
+                added.machine.start()
+            added.await_exit()
+    if world.is_given_up:
+        _reinstate(world)
+    standby_steps.await_standbys(world)
+
+
+def _reinstate(world: World) -> None:
+    deployment, added = world.deployment, world.deployment.added
     require("was deleted" in added.machine.log.read_text()[-20_000:], f"{added.name} does not say why it has stopped.")
     deployment.first.command(f"admin regions reinstate --name {added.name}")
     world.is_given_up = False
     added.start()
     world.await_link()
+    standby_steps.add_standbys(world)
     reclaim_buckets(world, added, world.model.buckets_of(added.name))
 
 
@@ -58,12 +66,18 @@ def restart(world: World, chance: random.Random) -> None:
             world.await_link()
 
 
+def fail_over(world: World, chance: random.Random) -> None:
+    """Cut the added region off, and take over its buckets that have a standby."""
+    cut(world, chance)
+    standby_steps.take_over(world, chance)
+
+
 def give_up(world: World, chance: random.Random) -> None:
     """Give the added region up, while it is dead or is only cut off and keeps taking writes."""
     deployment, added = world.deployment, world.deployment.added
     if world.is_given_up:
         return
-    cut(world, chance)
+    fail_over(world, chance)
     with world.traffic(chance):
         if chance.random() < 0.4:
             added.stop(kills=True)

@@ -36,12 +36,15 @@ class Contents:
     possible: set[Entry] = field(default_factory=set)
     compared: set[Entry] = field(default_factory=set)
     """What the last listing had. Clients delete and overwrite only these, so that they cannot hide a loss."""
+    written: set[Entry] = field(default_factory=set)
+    """Every write that was ever begun."""
 
     def copy(self) -> Contents:
-        return Contents(self.is_versioned, [*self.required], {*self.possible}, {*self.compared})
+        return Contents(self.is_versioned, [*self.required], {*self.possible}, {*self.compared}, self.written)
 
     def begin_write(self, key: str, etag: str) -> None:
         self.possible.add(Entry(key, "", etag))
+        self.written.add(Entry(key, "", etag))
         for entry in self.required[:] if not self.is_versioned else ():
             if entry.key == key:
                 self.begin_deletion(entry)
@@ -76,6 +79,47 @@ class Contents:
         swapped = sorted({one.key for one, other in zip(order, expected, strict=True) if one != other})
         require(not swapped, f"{place} has the versions of {swapped} in another order than they were written.")
         self.required, self.possible, self.compared = list(listed), set(), found
+
+
+@dataclass
+class Pair:
+    """A bucket with a standby."""
+
+    home: str
+    sides: dict[str, Contents]
+    """What the regions that take its writes have. There are two from a failover until the other region returns."""
+    confirmed: set[Entry] = field(default_factory=set)
+    """What the standby has at least, unless clients have deleted it."""
+    inherited: set[Entry] = field(default_factory=set)
+    """What the standby had at the failover."""
+    may_revive: bool = False
+    """Whether a restore may have brought back versions that were deleted."""
+
+    def move_to(self, region: str) -> None:
+        self.home, self.sides = region, {region: self.sides[self.home]}
+
+    def fail_over(self, region: str, listed: Sequence[Entry]) -> None:
+        old, found = self.sides[self.home], set(listed)
+        lost = sorted((self.confirmed & {*old.required}) - found)
+        require(not lost, f"The standby in {region} lacks {len(lost)} versions that it had, such as {lost[:3]}.")
+        contents = Contents(is_versioned=True, possible={*old.written})
+        contents.compare(listed, f"The standby in {region}")
+        contents.written = old.written
+        self.home, self.sides[region], self.inherited = region, contents, found
+
+    def reunite(self, region: str, listed: Sequence[Entry], place: str) -> None:
+        """Require that the bucket has what its region had, and all that only the other one has acknowledged."""
+        contents = self.sides.pop(self.home)
+        for other in self.sides.values():
+            contents.required += [each for each in other.required if each not in self.inherited]
+            contents.possible |= other.possible - self.inherited
+        if self.may_revive:
+            contents.possible |= contents.written
+        if self.sides:  # The model does not know the order of two regions' writes.
+            places = {entry: index for index, entry in enumerate(listed)}
+            contents.required.sort(key=lambda entry: places.get(entry, 0))
+        contents.compare(listed, place)
+        self.home, self.sides, self.confirmed, self.may_revive = region, {region: contents}, {*listed}, False
 
 
 class Access(enum.Enum):

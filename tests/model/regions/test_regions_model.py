@@ -13,4 +13,4 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 
 def test_two_regions_equal_the_model(tmp_path: Path) -> None:
-    run(tmp_path, parse_steps("back_up cut revoke restart give_up mend create_bucket restore:1", KINDS))
+    run(tmp_path, parse_steps("back_up cut revoke restart give_up mend switch create_bucket restore:1", KINDS))

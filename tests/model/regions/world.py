@@ -13,7 +13,7 @@ from tests.model.observation import call
 from tests.model.reference import require
 from tests.model.regions import clients
 from tests.model.regions.deployment import Deployment, Region
-from tests.model.regions.reference import Contents, Key, Model
+from tests.model.regions.reference import Contents, Key, Model, Pair
 from tests.support.waiting import wait_until
 
 _CHANGES = 4
@@ -25,12 +25,15 @@ class Backup(NamedTuple):
     model: Model
     valid_keys: frozenset[str]
     """The keys that work according to its global database."""
+    paired: dict[str, Contents]
+    """What it has for certain of the buckets with a standby."""
 
 
 class World:
     def __init__(self, deployment: Deployment, directory: Path) -> None:
         self.deployment, self.directory = deployment, directory
         self.model = Model({region.name: {} for region in deployment.regions})
+        self.pairs: dict[str, Pair] = {}
         self.backups: list[Backup] = []
         """The oldest comes first."""
         self.is_given_up = False
@@ -44,6 +47,10 @@ class World:
     def writable_regions(self) -> list[Region]:
         """Return the regions that can change the global database."""
         return list(self.deployment.regions) if self.is_connected else [self.deployment.first]
+
+    def served_by(self, region: Region) -> dict[str, Contents]:
+        own = {bucket: self.model.contents[region.name][bucket] for bucket in self.model.buckets_of(region.name)}
+        return own | {name: pair.sides[region.name] for name, pair in self.pairs.items() if region.name in pair.sides}
 
     def create_bucket(self, region: Region, kind: str) -> None:
         """`kind` is `plain` or `versioned`."""
@@ -80,18 +87,19 @@ class World:
         wait_until(lambda: not added.is_running or is_cut_off(), f"{added.name} says that it is cut off")
 
     @contextmanager
-    def traffic(self, chance: random.Random, *regions: Region) -> Iterator[None]:
+    def traffic(self, chance: random.Random, *regions: Region, bucket: str = "") -> Iterator[None]:
         """Let clients write and try the keys during the block, in these regions or in both."""
-        actions = [self._client(each, random.Random(chance.random())) for each in regions or self.deployment.regions]
+        chosen = regions or self.deployment.regions
+        actions = [self._client(each, bucket, random.Random(chance.random())) for each in chosen]
         with clients.repeating(actions):
             yield
 
-    def _client(self, region: Region, chance: random.Random) -> Callable[[], None]:
+    def _client(self, region: Region, bucket: str, chance: random.Random) -> Callable[[], None]:
         was_answered = True
 
         def act() -> None:
             nonlocal was_answered
-            if buckets := self.model.buckets_of(region.name):
+            if buckets := [bucket] if bucket else sorted(self.served_by(region)):
                 was_answered = self.change(region, chance.choice(buckets), chance, only_creates=not was_answered)
             if keys := list(self.model.keys.values()):
                 clients.probe(region, chance.choice([key for key in keys if key.is_revoked] or keys))
@@ -99,7 +107,7 @@ class World:
         return act
 
     def change(self, region: Region, bucket: str, chance: random.Random, *, only_creates: bool = False) -> bool:
-        contents = self.model.contents[region.name][bucket]
+        contents = self.served_by(region)[bucket]
         is_acknowledged = clients.change(region, bucket, contents, chance, only_creates=only_creates)
         self.acknowledged += is_acknowledged
         return is_acknowledged
@@ -110,10 +118,10 @@ class World:
             self._await_answer(region)
             for key in self.model.keys.values():
                 self._check_key(region, key)
-            for bucket in self.model.buckets_of(region.name):
+            for bucket, contents in self.served_by(region).items():
                 for _ in range(_CHANGES):
                     require(self.change(region, bucket, chance), f"{region.name} has refused a change of {bucket}.")
-                clients.compare(region, bucket, self.model.contents[region.name][bucket], chance, reads_all=reads_all)
+                clients.compare(region, bucket, contents, chance, reads_all=reads_all)
 
     def _await_answer(self, region: Region) -> None:
         wait_until(lambda: clients.send(region.app, "GET", "/"), f"{region.name} answers")
@@ -125,4 +133,4 @@ class World:
         def is_settled() -> bool:
             return clients.probe(region, key) and key.is_settled_in(region.name)
 
-        wait_until(is_settled, f"{region.name} has the last change of the key of {key.name}", 30)
+        wait_until(is_settled, f"{region.name} has the last change of the key of {key.name}")

@@ -61,10 +61,14 @@ def sites(directory: Path, count: int, drives: int = 1) -> Iterator[list[Site]]:
             site.stop()
 
 
-def query(layout: StorageLayout, database: str, statement: str, *values: str) -> list[Any]:
+def connect(layout: StorageLayout, database: str) -> psycopg.Connection[Any]:
     socket_dir = running_socket_dir(layout.postgres)
     assert socket_dir is not None
-    with psycopg.connect(socket_url(socket_dir, database)) as connection:
+    return psycopg.connect(socket_url(socket_dir, database), autocommit=True)
+
+
+def query(layout: StorageLayout, database: str, statement: str, *values: str) -> list[Any]:
+    with connect(layout, database) as connection:
         return connection.execute(statement, values or None).fetchall()
 
 

@@ -69,6 +69,7 @@ class Writer:
                 self.pairs.append((began, time.monotonic()))
             else:
                 self.failures.append(f"{answer.status} {answer.body!r}")
+                self._stopped.wait(_POLL_SECONDS)
 
 
 def await_link(app: App, bucket: str) -> None:
