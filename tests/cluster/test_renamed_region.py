@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 from collections.abc import Iterator
@@ -88,7 +89,13 @@ def test_options_backups_and_snapshots_outlive_the_name(machines: list[Site], tm
     credentials = node.credentials
     fill(node, credentials)
     (place := tmp_path / "backups").mkdir()
+    s3 = node.app(credentials).s3()
+    s3.create_bucket(Bucket="guarded")
+    guard = {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject"}
+    guard["Resource"] = "arn:aws:s3:::guarded/${aws:RequestedRegion}/*"
+    s3.put_bucket_policy(Bucket="guarded", Policy=json.dumps({"Version": "2012-10-17", "Statement": [guard]}))
     before = node.document("backup", "create", str(place))
+    s3.delete_bucket(Bucket="guarded")
     node.anvil(*shell_block("deploy/regions.md", "regions rename").split()[1:])
     assert "stays with the region" in node.refusal("admin", "regions", "create", "--name", "us-east-1")
     node.stop()
@@ -100,6 +107,7 @@ def test_options_backups_and_snapshots_outlive_the_name(machines: list[Site], tm
     node.app(credentials).s3().delete_object(Bucket="photos", Key="cat")
     node.anvil("backup", "restore", str(place), "--bucket", "photos")
     assert_served(node, credentials, "frankfurt")
+    assert "which was 'us-east-1'" in node.refusal("backup", "restore", str(place), "--bucket", "guarded")
     assert node.document("backup", "create", str(place)) != before
 
     def newest_region() -> str:

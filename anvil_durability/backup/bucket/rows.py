@@ -29,7 +29,7 @@ from control.services.buckets import unclaimed_buckets
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.names import reuse
 from control.services.origin import AuditOrigin
-from dataplane.access.policy.region_names import loses_region
+from dataplane.access.policy.region_names import has_variable, loses_region
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import TooManyBuckets
 from dataplane.metadata.database.tables import BUCKET_STATE, STANDBY_PAIR
@@ -72,6 +72,8 @@ class SavedBucket:
     documents: list[Row]
     is_own_backup: bool
     """Whether this deployment created the backup, in which case the ids in it are valid here."""
+    region: str
+    """The name that its region had."""
 
     @classmethod
     def read(cls, tables: SavedTables, name: str, region: str, *, is_from_here: bool) -> SavedBucket:
@@ -83,7 +85,7 @@ class SavedBucket:
         if not states:
             raise BackupFailed(f"The bucket {name!r} was not in the region {region!r}. Use a backup of its region.")
         [tenant] = tables.rows(TENANT, id=rows[0]["tenant_id"] or "")
-        return cls(rows[0], tenant, states[0], list(tables.rows(DOCUMENT, bucket_id=number)), is_from_here)
+        return cls(rows[0], tenant, states[0], list(tables.rows(DOCUMENT, bucket_id=number)), is_from_here, region)
 
     @property
     def id(self) -> int:
@@ -159,6 +161,11 @@ def _recreate_bucket(
         raise BackupFailed(
             f"The policy of the bucket {name!r} has only a former name of the region {region.name!r}, so it would "
             "decide differently. Create a bucket with a corrected policy, and name it with --into."
+        )
+    if saved.region in region.former_names and saved.region != region.name and any(map(has_variable, policies)):
+        raise BackupFailed(
+            f"The policy of the bucket {name!r} has ${{aws:RequestedRegion}}, which was {saved.region!r} and is now "
+            f"{region.name!r}. Create a bucket with a corrected policy, and name it with --into."
         )
     keeps_destinations = saved.is_own_backup and tenant.created_at == _created(saved.tenant)
     with transaction.atomic(), open_connection(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:

@@ -19,8 +19,11 @@ _REGION_FIELD: Final = 3
 def tells_apart(policy: str, name: str, other_name: str) -> bool:
     """Return whether a valid policy may decide differently for a region under one name than under the other."""
     document = json.loads(policy)
-    has_variable = any(_VARIABLE in text.lower() for texts in _values(document) for text in texts)
-    return has_variable or _mentions(document, name) != _mentions(document, other_name)
+    return has_variable(policy) or _mentions(document, name) != _mentions(document, other_name)
+
+
+def has_variable(policy: str) -> bool:
+    return any(_VARIABLE in text.lower() for texts in _values(json.loads(policy)) for text in texts)
 
 
 def loses_region(policy: str, former_names: Iterable[str], name: str) -> bool:
