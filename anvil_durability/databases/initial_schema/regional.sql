@@ -876,8 +876,13 @@ BEGIN
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    SELECT role, pairing, is_lasting, held_until INTO pair FROM standby_pair WHERE bucket_id = bucket;
-    IF NOT FOUND OR (pair.role = 'serving' AND pair.pairing IS NULL) THEN
+    SELECT role, pairing, is_lasting, held_until, abandoned INTO pair FROM standby_pair WHERE bucket_id = bucket;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    ELSIF pair.role = 'serving' AND pair.pairing IS NULL THEN
+        IF kind = 'version' AND TG_OP = 'DELETE' THEN
+            PERFORM queue_standby_change(bucket, kind, OLD.key, OLD.version_id) WHERE OLD.created < pair.abandoned;
+        END IF;
         RETURN NULL;
     ELSIF kind = 'version' THEN
         item_key := coalesce(NEW.key, OLD.key);
@@ -1548,6 +1553,7 @@ CREATE TABLE public.standby_pair (
     is_lasting boolean DEFAULT false NOT NULL,
     is_ending boolean DEFAULT false NOT NULL,
     held_until timestamp with time zone,
+    abandoned timestamp with time zone,
     round_begun bigint DEFAULT 0 NOT NULL,
     round_done bigint DEFAULT 0 NOT NULL,
     comparison bigint DEFAULT 0 NOT NULL,

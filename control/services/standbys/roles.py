@@ -36,7 +36,7 @@ from dataplane.replication.backfill import bucket_task
 logger = logging.getLogger("control.services.standbys.roles")
 
 ORIGIN: Final = AuditOrigin("system:standbys")
-REPORT_LIFETIME: Final = timedelta(days=90)
+LIFETIME: Final = timedelta(days=90)
 PASSIVE: Final = (Role.FOLLOWING, Role.RETURNING)
 _GONE: Final = (Role.DROPPING, Role.DROPPED)
 
@@ -97,10 +97,15 @@ def drop_some(region: str) -> bool:
     return True
 
 
-def forget_old_reports() -> None:
-    old = ReturnedVersionRow.objects.filter(created__lt=Now() - REPORT_LIFETIME)
-    if found := list(old.values_list("pk", flat=True)[:10_000]):
-        ReturnedVersionRow.objects.filter(pk__in=found).delete()
+def forget_old_rows() -> None:
+    """Delete some old reports, and some changes that have waited in vain for a region that was given up."""
+    expired = StandbyPairRow.objects.filter(role=Role.SERVING, pairing=None, abandoned__lt=Now() - LIFETIME)
+    for old in (
+        ReturnedVersionRow.objects.filter(created__lt=Now() - LIFETIME),
+        StandbyChangeRow.objects.filter(bucket_id__in=expired.values("pk")),
+    ):
+        if found := list(old.values_list("pk", flat=True)[:10_000]):
+            old.filter(pk__in=found).delete()
 
 
 def finish_switch(bucket: Bucket, pair: StandbyPairRow, origin: AuditOrigin) -> bool:
@@ -150,10 +155,11 @@ def _serve(bucket: Bucket, pair: StandbyPairRow | None) -> None:
     pair_states.install_triggers()
     with _changing(bucket.pk, pair):
         complete = {"was_complete": True, "has_gaps": False, "compare_after": None, "is_outdated": False}
-        _save(bucket, **wanted, **complete, held_until=None, problem="")
-        if standby is None:
+        may_return = standby is None and pair is not None and not pair.is_ending
+        _save(bucket, **wanted, **complete, held_until=None, problem="", abandoned=Now() if may_return else None)
+        if standby is None and not may_return:
             StandbyChangeRow.objects.filter(bucket_id=bucket.pk).delete()
-        elif pair is None or pair.pairing != standby.pk:
+        elif standby is not None and (pair is None or pair.pairing != standby.pk):
             pair_states.start_scan(bucket.pk)
         if pair is not None and pair.role != Role.SERVING:
             _take_over(bucket)

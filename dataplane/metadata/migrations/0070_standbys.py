@@ -38,8 +38,13 @@ BEGIN
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    SELECT role, pairing, is_lasting, held_until INTO pair FROM standby_pair WHERE bucket_id = bucket;
-    IF NOT FOUND OR (pair.role = 'serving' AND pair.pairing IS NULL) THEN
+    SELECT role, pairing, is_lasting, held_until, abandoned INTO pair FROM standby_pair WHERE bucket_id = bucket;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    ELSIF pair.role = 'serving' AND pair.pairing IS NULL THEN
+        IF kind = 'version' AND TG_OP = 'DELETE' THEN
+            PERFORM queue_standby_change(bucket, kind, OLD.key, OLD.version_id) WHERE OLD.created < pair.abandoned;
+        END IF;
         RETURN NULL;
     ELSIF kind = 'version' THEN
         item_key := coalesce(NEW.key, OLD.key);
@@ -191,6 +196,7 @@ class Migration(migrations.Migration):
                 ('is_lasting', models.BooleanField(db_default=False)),
                 ('is_ending', models.BooleanField(db_default=False)),
                 ('held_until', models.DateTimeField(null=True)),
+                ('abandoned', models.DateTimeField(null=True)),
                 ('round_begun', models.BigIntegerField(db_default=0)),
                 ('round_done', models.BigIntegerField(db_default=0)),
                 ('comparison', models.BigIntegerField(db_default=0)),

@@ -27,6 +27,8 @@ class StandbyPairRow(models.Model):
     is_ending = models.BooleanField(db_default=False)
     held_until = models.DateTimeField(null=True)
     """The end of a planned switch's pause of writes."""
+    abandoned = models.DateTimeField(null=True)
+    """When the other region was given up. Deletions of older versions are still queued, because it may return them."""
     round_begun = models.BigIntegerField(db_default=0)
     round_done = models.BigIntegerField(db_default=0)
     """The last rounds that were sent and applied. Their numbers are times, so a restored side has the lower ones."""

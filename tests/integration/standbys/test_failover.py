@@ -12,13 +12,14 @@ import pytest
 from tests.support.manual.blocks import shell_block
 from tests.support.postgres import Cluster, dump_database, restore_database
 from tests.support.s3_node import refusal
-from tests.support.standbys import Site, bodies, create_paired, history, two_sites
+from tests.support.standbys import ENABLED, Site, bodies, create_paired, history, two_sites
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.long
 
 Sites = tuple[Site, Site]
 BUCKET = "photos"
+SUSPENDED = b"<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>"
 LARGE = os.urandom(1_500_000)
 
 
@@ -107,6 +108,7 @@ def test_a_region_that_was_given_up_returns_its_versions(sites: Sites) -> None:
     america.await_standby(BUCKET)
     europe.node.stop()
     s3.put_object(**at("only-there"), Body=b"1")
+    s3.put_object_tagging(**at("erased"), Tagging={"TagSet": [{"Key": "sent", "Value": "again"}]})
     america.node.stop()
     europe.start()
     america.skip_silence()
@@ -114,6 +116,8 @@ def test_a_region_that_was_given_up_returns_its_versions(sites: Sites) -> None:
     assert "regions failover" in europe.refuse(*give_up)
     europe.run("regions_failover", "--name", "america", "--yes")
     europe.run(*give_up)
+    wait_until(lambda: europe.app.raw("PUT", f"/{BUCKET}", "versioning", body=SUSPENDED).status == 200, "it is alone")
+    europe.s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration=ENABLED)
     europe.s3.delete_object(**at("erased"), VersionId=erased)
 
     europe.run("regions_reinstate", "--name", "america")

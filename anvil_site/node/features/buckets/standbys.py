@@ -96,7 +96,7 @@ class StandbyJob:
         return bool(self._partners or (self._digest and self._digest["count"]))
 
     def _look_after_pairs(self) -> None:
-        roles.forget_old_reports()
+        roles.forget_old_rows()
         if self._partners or self._is_exported:
             self._is_exported = bool(self._partners)
             delay = status.longest_delay(self._region) if self._partners else metrics.ENDED
