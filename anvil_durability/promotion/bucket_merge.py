@@ -45,6 +45,14 @@ def merge_document(change: Change) -> Outcome:
     return _mark_changed(bucket_id, _merge_setting(change, change.row["kind"]))
 
 
+def merge_access(change: Change) -> Outcome:
+    """Keep the entries of a bucket whose region the former database has given up, because the bucket stays."""
+    regions = Bucket.objects.filter(pk=change.row["bucket_id"]).values_list("region_id", flat=True)
+    if change.theirs is None and any(not former_rows(Region, id=pk) for pk in regions):
+        return Outcome.NOT_APPLIED
+    return row_merge.merge(change)
+
+
 def _merge_setting(change: Change, kind: str) -> Outcome:
     subject, theirs = change.subject, change.theirs
     if theirs is not None and change.ours is None:

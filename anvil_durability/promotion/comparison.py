@@ -16,11 +16,11 @@ from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.rows.tables import dump_query, load
 from anvil_durability.promotion.subjects import SUBJECTS, Subject
 from anvil_durability.snapshots.introspection import has_table
-from control.models import EncryptionKeyVersion
+from control.models import DeletedName, EncryptionKeyVersion
 
 Row = dict[str, Any]
 
-_ALL: Final = (*SUBJECTS, Subject(EncryptionKeyVersion))
+_ALL: Final = (*SUBJECTS, Subject(DeletedName), Subject(EncryptionKeyVersion))
 _CREATE: Final = """
     CREATE TEMPORARY TABLE former_row (table_name text, key jsonb, state jsonb) ON COMMIT DROP;
     CREATE TEMPORARY TABLE base_row (table_name text, key jsonb, digests jsonb) ON COMMIT DROP
@@ -104,6 +104,15 @@ def fetch_base(generation: int, source: Connection | None) -> bool:
         load(connection.connection, "base_row", ("table_name", "key", "digests"), dump_query(source, sql.SQL(query)))
     _run("ANALYZE base_row")
     return bool(_run("SELECT FROM base_row LIMIT 1").rowcount)
+
+
+def expect_rows(generation: int | None) -> None:
+    """Without a base, make `changes` yield what the former database lacks of a promotion's rows, or else of ours."""
+    query = "INSERT INTO base_row SELECT table_name, key FROM control_promotedrow WHERE generation = %s"
+    if not _run(query, [generation]).rowcount:
+        for subject in SUBJECTS:
+            _run(f"INSERT INTO base_row SELECT '{subject.table}', key FROM ({_rows(subject)}) AS r")
+    _run("ANALYZE base_row")
 
 
 def changes(subject: Subject) -> Iterator[Change]:

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime
 
-from anvil_durability.promotion import row_edits
+from anvil_durability.promotion import key_versions, row_edits
 from anvil_durability.promotion.comparison import Row, base_ids, former_rows
 from anvil_durability.promotion.row_merge import Outcome, outcome_of
 from control.models import Bucket, DeletedName, EncryptionKey, EncryptionKeyVersion, Region, Tenant
@@ -26,7 +25,10 @@ def rescue(*, has_base: bool) -> Iterator[tuple[str, Outcome]]:
     for row in needed:
         is_new = has_base and row["id"] not in old_keys
         yield _adopt_key(row if is_new else row | {"enabled": False, "released_in": []})
-    yield from _adopt_versions({row["id"] for row in needed})
+    adopted, former_keys = {row["id"] for row in needed}, {row["id"]: row for row in former_rows(EncryptionKey)}
+    for each in key_versions.adopt((former_keys[row["key_id"]], row) for row in former_rows(EncryptionKeyVersion)):
+        if each.outcome is not Outcome.APPLIED or each.key_id not in adopted:
+            yield each.target, each.outcome
 
 
 def _tenants_of_unclaimed_buckets() -> set[int]:
@@ -54,19 +56,3 @@ def _adopt_key(row: Row) -> tuple[str, Outcome]:
     name = f"{row['name'][:119]}-{row['id'][:8]}"
     is_adopted = row_edits.insert(EncryptionKey, row | {"name": name})
     return f"encryption key {row['name']} ({row['id']}), as {name}", outcome_of(is_adopted)
-
-
-def _adopt_versions(adopted_keys: set[str]) -> Iterator[tuple[str, Outcome]]:
-    vault_keys = {str(pk): name for pk, name in EncryptionKey.objects.values_list("pk", "vault_key")}
-    versions = EncryptionKeyVersion.objects.values_list("key_id", "number", "created_at")
-    created = {(str(key_id), number): at for key_id, number, at in versions}
-    former_keys = {row["id"]: row for row in former_rows(EncryptionKey)}
-    for row in former_rows(EncryptionKeyVersion):
-        key = former_keys[row["key_id"]]
-        is_present = created.get((key["id"], row["number"])) == datetime.fromisoformat(row["created_at"])
-        if key["id"] not in vault_keys or is_present:
-            continue
-        # All versions of a key must be wrapped in the same way.
-        is_adopted = vault_keys[key["id"]] == key["vault_key"] and row_edits.insert(EncryptionKeyVersion, row)
-        if not is_adopted or key["id"] not in adopted_keys:
-            yield f"version {row['number']} of the encryption key {key['name']} ({key['id']})", outcome_of(is_adopted)

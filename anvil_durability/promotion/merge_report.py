@@ -53,8 +53,7 @@ class MergeReport:
         names = [str(row[column]) for column in _NAMES if row.get(column) not in (None, "", "/")]
         if change.subject.model is models.OpenIdProvider:
             names.append(row["url"])
-        what = "deleted" if change.theirs is None else "created" if change.is_new else "changed"
-        columns = sorted(change.changed_there) if what == "changed" else []
+        what, columns = _difference(change)
         self.add(f"{meta.verbose_name} {'/'.join([*owners, *names])}", outcome, change=what, columns=columns)
 
     def add(self, target: str, outcome: Outcome, **details: object) -> None:
@@ -65,6 +64,18 @@ class MergeReport:
 
     def save(self) -> None:
         models.AuditEntry.objects.bulk_create(self._entries, batch_size=1000)
+
+
+def _difference(change: Change) -> tuple[str, list[str]]:
+    """Without a base, a row that the former database lacks may have been deleted there, or may be newer than that."""
+    theirs, ours = change.theirs, change.ours
+    if theirs is None:
+        return "missing" if change.is_new else "deleted", []
+    if not change.is_new:
+        return "changed", sorted(change.changed_there)
+    if ours is None:
+        return "created", []
+    return "changed", sorted(name for name in change.changed_there if theirs[name] != ours.get(name))
 
 
 def _name_of(model: type[Model], pk: Any) -> str:

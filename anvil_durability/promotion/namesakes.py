@@ -22,7 +22,7 @@ _RULES: Final[Mapping[type[Model], str]] = {
     models.IamPolicy: "text",
     models.IamRole: "trust_policy",
 }
-_HOLDERS: Final[Mapping[NameKind, type[Model]]] = {
+HOLDERS: Final[Mapping[NameKind, type[models.App | models.IamRole | models.Bucket]]] = {
     NameKind.APP: models.App,
     NameKind.ROLE: models.IamRole,
     NameKind.BUCKET: models.Bucket,
@@ -57,9 +57,9 @@ class Namesakes:
 
     @cached_property
     def _missing(self) -> frozenset[HeldName]:
-        names = {HeldName.of_tenant(row["name"]) for row in _absent(models.Tenant)}
-        for kind, model in _HOLDERS.items():
-            names.update(HeldName(kind, self._tenants[row["tenant_id"]], row["name"]) for row in _absent(model))
+        names = {HeldName.of_tenant(row["name"]) for row in absent(models.Tenant)}
+        for kind, model in HOLDERS.items():
+            names.update(HeldName(kind, self._tenants[row["tenant_id"]], row["name"]) for row in absent(model))
         return frozenset(each for each in names if (each.kind, each.name) != (NameKind.APP, ROOT_APP))
 
     @cached_property
@@ -73,7 +73,7 @@ class Namesakes:
         return self._tenants[row["tenant_id"]]
 
 
-def _absent(model: type[Model]) -> list[Row]:
+def absent(model: type[Model]) -> list[Row]:
     """Return the former rows that the global database lacks, or has under another name."""
     present = set(model._default_manager.values_list("pk", "name"))
     return [row for row in former_rows(model) if (row["id"], row["name"]) not in present]

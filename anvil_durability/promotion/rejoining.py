@@ -7,6 +7,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator
 from datetime import datetime
+from functools import cache
 from typing import Any, Final, NamedTuple
 
 import psycopg
@@ -20,12 +21,15 @@ from anvil_durability.promotion import (
     bucket_merge,
     comparison,
     fence,
+    import_journals,
     key_rescue,
+    key_versions,
     merged_states,
     relation_merge,
     row_merge,
 )
 from anvil_durability.promotion.comparison import Change
+from anvil_durability.promotion.inheritance import Inheritance
 from anvil_durability.promotion.merge_report import ACTION, MergeReport
 from anvil_durability.promotion.namesakes import Namesakes
 from anvil_durability.promotion.row_merge import Outcome
@@ -40,7 +44,7 @@ from control.models.promotion import URL_CONTEXT
 from control.services import audit
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import NODE_ACTOR_PREFIX, AuditOrigin
-from dataplane.errors import Conflict
+from dataplane.errors import Conflict, Unavailable
 from dataplane.runtime.failpoints import hit
 
 logger = logging.getLogger("anvil_durability.promotion.rejoining")
@@ -56,6 +60,12 @@ _BEGIN_MERGE: Final = """
 _KNOWS_REGION: Final = """
     SELECT FROM control_region WHERE database_id = %(id)s
     UNION ALL SELECT FROM control_formerregion WHERE database_id = %(id)s
+    """
+_KNOWS_ROUND: Final = """
+    SELECT FROM control_regioncopy WHERE %(token)s IN (token, next_token)
+    UNION ALL
+    SELECT FROM control_formerregion, jsonb_to_recordset(rows -> 'RegionCopy') AS (token uuid, next_token uuid)
+    WHERE %(token)s IN (token, next_token)
     """
 
 
@@ -80,27 +90,38 @@ class _Source(NamedTuple):
     is_copy: bool
 
 
-def merge_database(former: Connection, region: str, origin: AuditOrigin) -> None:
-    """Merge a fenced database, unless that has been done. `region` is this node's."""
-    with fence.merging(former) as is_due, using(Source.ORIGINAL):
-        if not is_due:
-            return
-        fork = _find_fork(former)
-        _copy_audit_trail(former)
-        [(now,)] = former.execute("SELECT clock_timestamp()")
-        _merge(_Source(former, now, is_copy=False), fork, region, origin)
-        hit("promotion.merged")
+def merge_database(former: Connection, region: str, origin: AuditOrigin) -> bool:
+    """Merge a fenced database, unless that has been done. `region` is this node's.
+
+    Return False if a version of an encryption key has yet to be taken over, which a later call tries again.
+    """
+    with using(Source.ORIGINAL):
+        with fence.merging(former) as is_due:
+            if is_due:
+                fork = _find_fork(former)
+                _copy_audit_trail(former)
+                [(now,)] = former.execute("SELECT clock_timestamp()")
+                _merge(_Source(former, now, is_copy=False), fork, region, origin)
+                hit("promotion.merged")
+        return fence.read(former) is None or _adopt_postponed_versions(former, origin)
 
 
 def merge_copy(region: str) -> None:
-    """Merge the region's copy before it is replaced, if it has heard more than the global database has."""
+    """Merge the region's copy before it is replaced, if it has heard more than the global database has.
+
+    Raises `Unavailable` for as long as the copy has a version of an encryption key that cannot be taken over.
+    """
     if not Promotion.objects.exists():
         return
-    with _connect_like(connections[REGIONAL_ALIAS]) as copy, copy.transaction():
-        found = copy.execute("SELECT as_of FROM global_copy WHERE as_of IS NOT NULL FOR UPDATE").fetchone()
-        if found and (fork := _find_fork(copy)) and (fork.theirs or found[0] > fork.ours.copied_at):
-            _merge(_Source(copy, found[0], is_copy=True), fork, region, AuditOrigin(f"{NODE_ACTOR_PREFIX}{region}"))
-            copy.execute("UPDATE global_copy SET token = NULL, as_of = NULL")
+    origin = AuditOrigin(f"{NODE_ACTOR_PREFIX}{region}")
+    with _connect_like(connections[REGIONAL_ALIAS]) as copy:
+        with copy.transaction():
+            found = copy.execute("SELECT as_of FROM global_copy WHERE as_of IS NOT NULL FOR UPDATE").fetchone()
+            if found and (fork := _find_fork(copy)) and (fork.theirs or found[0] > fork.ours.copied_at):
+                _merge(_Source(copy, found[0], is_copy=True), fork, region, origin)
+                copy.execute("UPDATE global_copy SET token = NULL, as_of = NULL")
+        if _find_fork(copy) and not _adopt_postponed_versions(copy, origin):
+            raise Unavailable("The region keeps its old copy, which has the only usable version of an encryption key.")
 
 
 def look_for_former_databases(region: str) -> None:
@@ -122,8 +143,22 @@ def look_for_former_databases(region: str) -> None:
                 continue
             if not Promotion.objects.filter(generation=found.successor["promotion"]).exists():
                 _yield_to(found.successor)
-            merge_database(former, region, AuditOrigin(f"{NODE_ACTOR_PREFIX}{region}"))
-        Promotion.objects.filter(pk=promotion.pk).update(key_id="", sealed_url=None)
+            if merge_database(former, region, AuditOrigin(f"{NODE_ACTOR_PREFIX}{region}")):
+                Promotion.objects.filter(pk=promotion.pk).update(key_id="", sealed_url=None)
+
+
+def _adopt_postponed_versions(former: Connection, origin: AuditOrigin) -> bool:
+    """Return whether none is left. The merge does not wait for Vault, because it brings revocations."""
+    versions, report = key_versions.read(former), MergeReport(origin)
+    with transaction.atomic():
+        adoptions = list(key_versions.adopt(versions))
+        for each in adoptions:
+            if each.outcome is Outcome.APPLIED:
+                report.add(each.target, each.outcome, change="needed")
+        if report.counts:
+            report.save()
+            publish_invalidation(InvalidationKind.EVERYTHING, "")
+    return not any(each.is_postponed for each in adoptions)
 
 
 def _is_predecessor(database: Connection, promotion: Promotion) -> bool:
@@ -180,7 +215,7 @@ def _merge(source: _Source, fork: _Fork | None, region: str, origin: AuditOrigin
                     return
                 comparison.fetch(source.database)
                 has_base = fork is not None and _fetch_base(source.database, fork, is_copy=source.is_copy)
-                summary = _apply(source, fork if has_base else None, region, origin)
+                summary = _apply(source, fork, region, origin, has_base=has_base)
                 audit.record(origin, "region.merge", region, after=summary)
                 if fork is not None and not fork.theirs and not source.is_copy:
                     Promotion.objects.filter(pk=fork.ours.pk).update(rejoined_at=Now())
@@ -196,8 +231,9 @@ def _merge(source: _Source, fork: _Fork | None, region: str, origin: AuditOrigin
     )
     if not has_base:
         logger.error(
-            "A global database was restored since the promotion, so only what the former one has disabled is disabled "
-            "now. Repeat its other revocations"
+            "Only what the former global database has disabled is disabled now, because a database was restored since "
+            "the promotion, or the former one has replaced the promoted region. Repeat its other revocations. They are "
+            "among the changes that are listed as not_applied"
         )
 
 
@@ -209,19 +245,24 @@ def _fetch_base(former: Connection, fork: _Fork, *, is_copy: bool) -> bool:
             return True
         return comparison.fetch_base(rival.generation, former)
     # A database that has gone back in time would seem to have deleted what is newer, and to have set old secrets.
-    query = "SELECT FROM control_regioncopy WHERE %s IN (token, next_token)"
-    is_descendant = is_copy or bool(former.execute(query, [fork.ours.copy_token]).rowcount)
+    is_descendant = is_copy or bool(former.execute(_KNOWS_ROUND, {"token": fork.ours.copy_token}).rowcount)
     return is_descendant and comparison.fetch_base(fork.ours.generation, None)
 
 
-def _apply(source: _Source, fork: _Fork | None, region: str, origin: AuditOrigin) -> dict[str, Any]:
-    """Merge the fetched rows. Without a `fork`, it is not known which side has changed them."""
-    report = MergeReport(origin)
-    for target, outcome in key_rescue.rescue(has_base=fork is not None):
+def _apply(source: _Source, found: _Fork | None, region: str, origin: AuditOrigin, *, has_base: bool) -> dict[str, Any]:
+    """Merge the fetched rows. Without a base, it is not known which side has changed them."""
+    report, fork = MergeReport(origin), found if has_base else None
+    for target, outcome in key_rescue.rescue(has_base=has_base):
         report.add(target, outcome, change="needed")
-    merged = [each for subject in SUBJECTS for each in _merge_subject(subject, fork, region, origin)]
+    import_journals.adopt(source.database)
+    if not has_base:
+        comparison.expect_rows(found.ours.generation if found else None)
+    inheritance = cache(lambda: Inheritance(found.ours if found else None, region))
+    merged = [each for subject in SUBJECTS for each in _merge_subject(subject, fork, region, origin, inheritance)]
     for change, outcome in merged:
         report.add_change(change, outcome)
+    for name in inheritance().end(merged):
+        report.add(f"namesake of the {name}", Outcome.RESTRICTED, change="namesake")
     report.save()
     if fork is not None and not fork.theirs:
         merged_states.record(fork.ours, source.as_of, merged if source.is_copy else ())
@@ -229,7 +270,7 @@ def _apply(source: _Source, fork: _Fork | None, region: str, origin: AuditOrigin
 
 
 def _merge_subject(
-    subject: Subject, fork: _Fork | None, region: str, origin: AuditOrigin
+    subject: Subject, fork: _Fork | None, region: str, origin: AuditOrigin, inheritance: Callable[[], Inheritance]
 ) -> Iterator[tuple[Change, Outcome]]:
     changes = comparison.changes(subject)
     if subject.is_topology:
@@ -237,9 +278,10 @@ def _merge_subject(
     if fork is None:
         return ((change, row_merge.merge_switches(change)) for change in changes)
     if subject.model is models.Relation:
-        return relation_merge.merge_relationships(changes)
+        return relation_merge.merge_relationships(changes, inheritance())
     merge = {
         models.Bucket: lambda change: bucket_merge.merge_bucket(change, region, origin),
+        models.BucketAccess: bucket_merge.merge_access,
         models.BucketDocument: bucket_merge.merge_document,
         models.RelationSchema: relation_merge.merge_schema,
     }.get(subject.model, row_merge.merge)

@@ -11,6 +11,7 @@ from django.db.models.functions import Now
 
 from anvil_durability.promotion import row_merge
 from anvil_durability.promotion.comparison import Change, Row
+from anvil_durability.promotion.inheritance import Inheritance
 from anvil_durability.promotion.row_merge import Outcome
 from control.models import RelationSchema
 from control.relations import change_log, relation_rows, schemas
@@ -27,7 +28,7 @@ def merge_schema(change: Change) -> Outcome:
     return outcome
 
 
-def merge_relationships(changes: Iterable[Change]) -> Iterator[tuple[Change, Outcome]]:
+def merge_relationships(changes: Iterable[Change], inheritance: Inheritance) -> Iterator[tuple[Change, Outcome]]:
     """Apply the deletions. Where a schema has an exclusion, a new relationship may be a revocation too."""
     excludes = cache(_has_exclusion)
     batches: dict[tuple[int, UpdateKind], list[Relationship]] = defaultdict(list)
@@ -38,6 +39,8 @@ def merge_relationships(changes: Iterable[Change]) -> Iterator[tuple[Change, Out
         if theirs is None or (change.ours is not None and change.changed_here and not excludes(tenant_id)):
             batches[tenant_id, UpdateKind.DELETE].append(_relationship(change.row))
             yield change, Outcome.APPLIED if theirs is None else Outcome.RESTRICTED
+        elif inheritance.opens_other_bucket(theirs):
+            yield change, Outcome.NOT_APPLIED
         elif (change.is_new and excludes(tenant_id)) if change.ours is None else not change.changed_here:
             batches[tenant_id, UpdateKind.TOUCH].append(_relationship(theirs))
             yield change, Outcome.APPLIED

@@ -11,7 +11,7 @@ from django.db.models import F
 
 from anvil_durability.promotion import policy_texts, row_edits
 from anvil_durability.promotion.comparison import Change, Row, former_rows
-from anvil_durability.promotion.subjects import Aspect, Fate, Rule
+from anvil_durability.promotion.subjects import Aspect, Fate, Rule, Subject
 from control.models import IamInlinePolicy, IamPolicy, IamPolicyVersion, IamRole
 from control.models.iam.links import IamGroupMember, IamGroupPolicy
 from control.services.iam.aws_policies import AWS_POLICIES
@@ -59,14 +59,17 @@ def merge_switches(change: Change) -> Outcome:
 
 
 def end_access(change: Change) -> Outcome:
-    subject = change.subject
+    return end_access_of(change.subject, change.row)
+
+
+def end_access_of(subject: Subject, row: Row) -> Outcome:
     if subject.model is IamRole:  # A role cannot be disabled.
         text = '{"Version": "2012-10-17", "Statement": [{"Effect": "Deny", "Action": "*", "Resource": "*"}]}'
-        _add_inline_policy({"role_id": change.row["id"]}, text)
+        _add_inline_policy({"role_id": row["id"]}, text)
     elif subject.disabled is not None:
-        row_edits.update(subject.model, change.row, subject.disabled)
+        row_edits.update(subject.model, row, subject.disabled)
     else:
-        row_edits.delete(subject.model, change.row)
+        row_edits.delete(subject.model, row)
     return Outcome.RESTRICTED
 
 

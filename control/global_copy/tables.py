@@ -16,8 +16,8 @@ from psycopg import sql
 AUDIT_TABLE: Final = "control_auditentry"
 """The one table that is created without its rows. It takes the entries that are written during a cut."""
 _OMITTED: Final = (
-    "control_cacheentry", "control_formsubmission", "control_importentry", "control_outboxentry",
-    "control_queuedchange", "control_regioncopy", "control_relationchange", "control_resttoken", "control_task",
+    "control_cacheentry", "control_formsubmission", "control_outboxentry", "control_queuedchange",
+    "control_regioncopy", "control_relationchange", "control_resttoken", "control_task",
 )  # fmt: skip
 """The tables that only the console, REST and changes need."""
 _FUNCTIONS: Final = ("control_relation_facts",)

@@ -27,7 +27,7 @@ REGIONAL: Final = "regional"
 RENEWAL_INTERVAL: Final = timedelta(seconds=10)
 SETTLING_TIME: Final = timedelta(seconds=2)
 """The time for which a process assumes that its region still has no copy. A new copy is not used before it is over."""
-REPORT_TABLES: Final = ("control_lease", "control_node", "control_store")
+REPORT_TABLES: Final = ("control_importentry", "control_importrecord", "control_lease", "control_node", "control_store")
 """The tables whose changes end nobody's access. They change all the time, so nothing waits for them."""
 _MAX_CHANGES: Final = 50_000
 """The length of a queue beyond which everything is loaded again."""

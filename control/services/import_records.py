@@ -18,7 +18,7 @@ from dataplane.errors import NoSuchResource, QuotaExceeded
 MAX_SOURCES: Final = 1000
 _PAGE_ENTRIES: Final = 2000
 _PAGE_BYTES: Final = 1 << 20
-_ENTRY_OVERHEAD_BYTES: Final = 200
+ENTRY_OVERHEAD_BYTES: Final = 200
 _MIN_LIMIT_BYTES: Final = 64 << 20
 _MAX_NOTICES: Final = 10
 
@@ -63,9 +63,9 @@ def write_entries(tenant: Tenant, source: str, journal: str, entries: Mapping[st
     record, kept = _locked(tenant, source), {key: value for key, value in entries.items() if value}
     with connection.cursor() as cursor:
         cursor.execute(_DELETE, [record.pk, journal, list(entries)])
-        growth = -sum(length + _ENTRY_OVERHEAD_BYTES for (length,) in cursor.fetchall())
+        growth = -sum(length + ENTRY_OVERHEAD_BYTES for (length,) in cursor.fetchall())
         cursor.execute(_INSERT, [record.pk, journal, list(kept), list(kept.values())])
-    growth += sum(len(value) + _ENTRY_OVERHEAD_BYTES for value in kept.values())
+    growth += sum(len(value) + ENTRY_OVERHEAD_BYTES for value in kept.values())
     record.size_bytes += growth
     record.save(update_fields=["size_bytes"])
     if growth > 0 and tenant.quota_bytes is not None:

@@ -19,7 +19,7 @@ from control.global_copy import transfer
 from control.global_copy.link import LINK
 from control.global_copy.source import Source, using
 from control.models import Node, NodeState
-from dataplane.errors import Conflict
+from dataplane.errors import Conflict, Unavailable
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
@@ -52,7 +52,7 @@ class CopyUpkeep:
                     self._follow()  # The first run may have only withdrawn an unfit copy.
                     time.sleep(transfer.SETTLING_TIME.total_seconds())
                     self._follow()
-        except Error as error:  # The steward keeps trying, and the node can serve meanwhile.
+        except (Error, Unavailable) as error:  # The steward keeps trying, and the node can serve meanwhile.
             logger.warning("The region has no copy of the global database yet", extra={"reason": str(error)})
 
     async def run(self) -> None:

@@ -34,6 +34,7 @@ _AUDITED = ("name", "enabled", "vault_key")
 IN_VAULT = "(none: the named key is in Vault; upgrade this node)"
 """The `server_key_id` of a version that Vault wraps. Older versions of Anvil quote it when they refuse the key."""
 _NUMBERING_EPOCH = 1_600_000_000
+_OFFSETS = 500_000
 
 
 def create(
@@ -53,7 +54,7 @@ def create(
     validate_key_name(name)
     _check_vault_key(vault_key, vault)
     key = EncryptionKey(name=name, vault_key=vault_key or "")
-    [version] = _wrap(key, {"1": os.urandom(KEY_BYTES)}, key_ring, vault)  # The tenant is not locked meanwhile.
+    [version] = wrap(key, {"1": os.urandom(KEY_BYTES)}, key_ring, vault)  # The tenant is not locked meanwhile.
     try:
         with transaction.atomic():
             owner = Tenant.objects.select_for_update(no_key=True).filter(pk=tenant.pk).first()
@@ -90,17 +91,20 @@ def rotate(
         if len(numbers) >= VERSIONS_LIMIT:
             raise QuotaExceeded("The number of versions of an encryption key", VERSIONS_LIMIT)
         newest = max(numbers)
-        [version] = _wrap(row, {str(_number_after(newest)): os.urandom(KEY_BYTES)}, key_ring, vault)
+        [version] = wrap(row, {str(_number_after(newest)): os.urandom(KEY_BYTES)}, key_ring, vault)
         version.save()
         _record(origin, "encryption_key.rotate", row, before={"version": newest}, after={"version": version.number})
     return row
 
 
 def _number_after(newest: int) -> int:
-    """Objects name a version by its number, so skip those that a superseded global database may still issue."""
-    if not Promotion.objects.filter(rejoined_at=None).exists():
+    """Objects name a version by its number, so skip those that a superseded global database may still issue.
+
+    That may stem from a promotion too, and rotate the key on the same schedule, so each promotion has its own offset.
+    """
+    if (promotion := Promotion.objects.filter(rejoined_at=None).last()) is None:
         return newest + 1
-    return max(newest + 1, int(time.time()) - _NUMBERING_EPOCH)
+    return max(newest, int(time.time()) - _NUMBERING_EPOCH) + VERSIONS_LIMIT + promotion.generation % _OFFSETS
 
 
 def rewrap(
@@ -125,7 +129,7 @@ def rewrap(
         stored = find(row.tenant_id, str(row.pk), key_ring=key_ring)
         assert stored is not None
         row.vault_key = "" if without_vault else vault_key or row.vault_key
-        for new in _wrap(row, plaintext_versions(stored, vault), key_ring, vault):
+        for new in wrap(row, plaintext_versions(stored, vault), key_ring, vault):
             row.versions.filter(number=new.number).update(server_key_id=new.server_key_id, sealed_key=new.sealed_key)
         row.save(update_fields=["vault_key"])
         _record(origin, "encryption_key.rewrap", row, before=before, after=audit.snapshot(row, *_AUDITED))
@@ -212,7 +216,7 @@ def _check_vault_key(vault_key: str | None, vault: VaultTransit | None) -> None:
         raise InvalidArgument("Vault key", vault_key, "Vault is not configured. Set ANVIL_VAULT_AUTH and VAULT_ADDR.")
 
 
-def _wrap(
+def wrap(
     key: EncryptionKey, versions: Mapping[str, bytes], key_ring: KeyRing, vault: VaultTransit | None
 ) -> list[EncryptionKeyVersion]:
     """Return an unsaved row for each plaintext version."""

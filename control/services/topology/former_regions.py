@@ -14,7 +14,7 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 from django.db.models import Model, Q, QuerySet
 
-from control.models import AppliedFile, Cell, FormerRegion, Node, Region, Store
+from control.models import AppliedFile, Cell, FormerRegion, Node, Region, RegionCopy, Store
 from control.services import audit
 from control.services.origin import AuditOrigin
 from control.services.topology import regions
@@ -39,6 +39,8 @@ def remember(region: Region) -> None:
         model.__name__: list(model.objects.filter(region=region).values()) for model in (Cell, Node, Store)
     }
     rows[Region.__name__] = list(Region.objects.filter(pk=region.pk).values())
+    # If the region has been promoted, the tokens show that this database has not gone back in time since.
+    rows[RegionCopy.__name__] = list(RegionCopy.objects.filter(region=region.name).values("token", "next_token"))
     # An earlier site of this name cannot return any more: this one has taken the `PendingRewrite` rows of both.
     FormerRegion.objects.filter(name=region.name).update(rows=None)
     FormerRegion.objects.create(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 from uuid import uuid4
 
@@ -26,6 +26,7 @@ from control.models import (
     App,
     AuditEntry,
     Bucket,
+    BucketAccess,
     BucketPhase,
     Credential,
     DisabledBy,
@@ -40,6 +41,7 @@ from control.models import (
     Tenant,
 )
 from control.relations import relationships, schemas
+from control.services import import_records, region_removal
 from control.services.accounts import admin_users, apps, credentials, encryption_keys, grants, tenants
 from control.services.buckets import bucket_documents, buckets
 from control.services.iam import groups, identity_policies, managed_policies, roles
@@ -60,7 +62,7 @@ from tests.support.postgres import Cluster, Databases, django_connected_to, dump
 __all__ = ["copy"]
 
 ORIGIN = AuditOrigin("user:alice")
-BY = {"origin": ORIGIN}
+BY: dict[str, Any] = {"origin": ORIGIN}
 RING = KeyRing("k1", {"k1": b"1" * 32})
 REGIONAL = RegionalServices(REGION, RegionalBucketStates("regional"))
 DENIAL = {"Effect": "Deny", "Action": "s3:DeleteObject", "Resource": "*"}
@@ -475,6 +477,65 @@ def test_a_restored_database_neither_deletes_nor_sets_old_secrets(fork: Fork, te
     fork.rejoin()
     usable = {key.app.name: key for key in Credential.objects.filter(enabled=True)}
     assert sorted(usable) == ["later", "reset"] and credentials.has_secret(usable["reset"], secret, key_ring=RING)
+
+
+def test_a_restored_database_lists_what_it_may_have_revoked(
+    fork: Fork, tenant: Tenant, caplog: pytest.LogCaptureFixture
+) -> None:
+    leaked = new_key(tenant, "leaked")
+    identity_policies.put_inline(leaked.app, "own", document(allow("s3:*")), **BY)
+    fork.promote()
+    new_key(tenant, "later")
+    with fork.there():
+        RegionCopy.objects.all().delete()
+        credentials.delete(leaked, **BY)
+        identity_policies.put_inline(leaked.app, "own", document(allow("s3:GetObject")), **BY)
+    fork.rejoin()
+    listed = AuditEntry.objects.filter(action=ACTION).exclude(target__startswith="revoked secret")
+    assert {entry.target: entry.after for entry in listed} == {
+        f"credential leaked/{leaked.access_key}": {"outcome": "not_applied", "change": "missing"},
+        "IAM inline policy leaked/own": {"outcome": "not_applied", "change": "changed", "columns": ["text"]},
+    }
+    assert "Repeat its other revocations" in caplog.text
+
+
+def test_a_home_that_has_given_the_promoted_region_up_brings_its_revocations(fork: Fork, tenant: Tenant) -> None:
+    leaked, bucket = new_key(tenant, "leaked"), new_bucket(tenant, "kept")
+    identity_policies.put_inline(leaked.app, "own", document(allow("s3:*")), **BY)
+    bucket_documents.put(bucket, DocumentKind.LIFECYCLE, "<LifecycleConfiguration/>", **BY)
+    BucketAccess.objects.create(bucket=bucket, app=leaked.app, level="read")
+    Region.objects.create(name="home")
+    fork.promote()
+    here = deployment.get_deployment()
+    with fork.there():
+        deployment.install(replace(here, regional=replace(REGIONAL, region="home")))
+        region_removal.give_up(Region.objects.get(name=REGION), **BY)
+        deployment.install(here)
+        credentials.delete(leaked, **BY)
+        identity_policies.put_inline(leaked.app, "own", document(allow("s3:GetObject")), **BY)
+    fork.rejoin()
+    assert not Credential.objects.exists() and inline_statements(leaked.app) == ["Allow s3:GetObject"]
+    kept = Bucket.objects.get()
+    assert (kept.state, kept.documents.count(), BucketAccess.objects.count()) == (BucketPhase.READY, 1, 1)
+
+
+def test_the_journals_of_imports_keep_what_either_side_has_recorded(fork: Fork, tenant: Tenant) -> None:
+    def journal(source: str) -> dict[str, str]:
+        return dict(import_records.read_entries(tenant, source, "photos", ""))
+
+    earlier = dict.fromkeys(("kept", "here", "there"), "old")
+    import_records.write_entries(tenant, "minio", "photos", earlier)
+    fork.promote()
+    assert journal("minio") == earlier
+    import_records.write_entries(tenant, "minio", "photos", {"here": "ours"})
+    with fork.there():
+        import_records.write_entries(tenant, "minio", "photos", {"there": "theirs", "new": "theirs"})
+        import_records.write_entries(tenant, "other", "photos", {"new": "theirs"})
+    fork.rejoin()
+    assert journal("minio") == {"kept": "old", "here": "ours", "there": "theirs", "new": "theirs"}
+    assert journal("other") == {"new": "theirs"}
+    import_records.write_entries(tenant, "minio", "photos", dict.fromkeys(journal("minio"), ""))
+    assert import_records.records_of(tenant).get(source="minio").size_bytes == 0
 
 
 def test_the_second_promotion_to_reach_the_former_database_yields(fork: Fork) -> None:
