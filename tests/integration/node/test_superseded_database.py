@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from anvil_durability.promotion import fence
 from tests.integration.node.conftest import StartNode
 from tests.integration.node.test_cut_off_region import Sites, sites, works
 from tests.support.first_app import app_of
@@ -16,6 +17,11 @@ from tests.support.waiting import wait_until
 __all__ = ["sites"]
 
 PROMOTE = ("admin", "regions", "promote", "--yes")
+
+
+def is_merged(url: str) -> bool:
+    with fence.connect(url) as former:
+        return (found := fence.read(former)) is not None and found.is_merged
 
 
 @pytest.mark.long
@@ -43,15 +49,22 @@ def test_the_former_database_is_fenced_and_merged(
     stale = start_node("europe", sites.options)
     assert stale.process.wait(READY_SECONDS) == 1 and "from before the promotion" in stale.log_text()
 
-    europe = start_node("europe", sites.options | {"GLOBAL_DATABASE_URL": url})
+    promoted = sites.options | {"GLOBAL_DATABASE_URL": url}
+    europe = start_node("europe", promoted | {"ANVIL_FAILPOINTS": "promotion.merged=kill"})
     europe.wait_ready()
     app_of(europe, sites.acme).s3().create_bucket(Bucket="after")
     assert works(app_of(europe, leaked)) and not works(app_of(europe, local))
 
     link.restore()
-    wait_until(lambda: not works(app_of(europe, leaked)), "the former database is merged")
-    home.process.wait(READY_SECONDS)
+    wait_until(lambda: "Steward exited" in europe.log_text(), "it is killed after the merge's commit")
+    europe.kill()
     options = {name: home.environ[name] for name in sites.options if name in home.environ}
+    assert not is_merged(options["GLOBAL_DATABASE_URL"])
+    europe = start_node("europe", promoted)
+    europe.wait_ready()
+    assert not works(app_of(europe, leaked))
+    wait_until(lambda: is_merged(options["GLOBAL_DATABASE_URL"]), "the merge is repeated")
+    home.process.wait(READY_SECONDS)
     stale = start_node("home", options)
     assert stale.process.wait(READY_SECONDS) == 1 and "'europe' was promoted" in stale.log_text()
     home = start_node("home", options | {"GLOBAL_DATABASE_URL": url})
