@@ -106,7 +106,7 @@ class RequestAccounting:
             self._received_bytes(received_bytes)
         if outcome.sent_bytes:
             self._sent_bytes(outcome.sent_bytes)
-        if self._traffic is not None:
+        if self._traffic is not None and not context.is_counted_elsewhere:
             principal = context.principal
             tenant_id = 0 if principal is None else principal.tenant_id
             self._traffic.count(

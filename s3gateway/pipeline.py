@@ -24,6 +24,7 @@ from s3gateway.authorization.bucket_lookup import (
     check_expected_owner,
     look_up_bucket,
     redirect,
+    region_disputed,
 )
 from s3gateway.authorization.context import RequestContext
 from s3gateway.cors import (
@@ -45,6 +46,9 @@ from s3gateway.iam.calls import service_of
 from s3gateway.minio_admin.adapter import MINIO_PREFIX, MinioAdminAdapter
 from s3gateway.operations.call import Call
 from s3gateway.operations.handlers import Handler, load_handlers
+from s3gateway.regions.certificate_proof import PROOF_PATH
+from s3gateway.regions.forwarded_requests import PATH_PREFIX, Routing
+from s3gateway.regions.receiver import RegionReceiver
 from s3gateway.regions.relay_header import RELAY_HEADER
 from s3gateway.routing.addressing import AddressParser, check_key
 from s3gateway.routing.router import COPY_SOURCE, Router
@@ -102,6 +106,10 @@ class Pipeline:
         """
         call = Call(context, self._services, stream, flight)
         try:
+            if RELAY_HEADER in context.request.headers and (receiver := self._services.receiver) is not None:
+                if context.request.raw_path.startswith(PATH_PREFIX):
+                    return await self._serve_region(call, receiver, now_seconds)
+                receiver.recognize_outdated(context.request, now_seconds)
             if self._websites is not None and self._websites.has_bucket_host(context.request):
                 return await self._serve_website(call, self._websites)
             method = context.request.method
@@ -115,29 +123,12 @@ class Pipeline:
                 return await admin.handle(context, stream, now_seconds, flight)
             if context.request.raw_path[:_CATALOG_LENGTH] == CATALOG_PREFIX and self._is_path_style(context.request):
                 return await self._tables.handle(call, now_seconds)
-            operation = self._route(context)
-            request = context.request
-            headers = request.headers
-            if RELAY_HEADER in headers and self._services.relay_keys is not None:
-                headers = self._services.relay_keys.recognize(request, now_seconds)
-            context.principal, context.payload = await self._authenticator.authenticate(
-                request, now_seconds, context.bucket_name if context.virtual_host else ""
-            )
-            principal = context.principal
-            if principal is not None:
-                flight.assign_caller(principal)
-            if request.headers is not headers and COPY_SOURCE in request.headers:
-                # A presigned URL can carry the copy source header in its query, so route the request again.
-                operation = context.operation = self._router.match(request, operation.scope)
-            if operation.needs_bucket:
-                await self._find_bucket(call, operation)
-            is_costly = operation.name in COSTLY_OPERATIONS
-            await flight.schedule(request_kind(operation.name, context.bucket_name, request), is_costly=is_costly)
-            serving = self._serve(call, operation)
-            return await (in_turns(serving) if is_costly else serving)
+            return await self._serve_s3(call, now_seconds)
         except RemoteRegionError as error:
+            if context.request.relayed_from is not None:
+                raise region_disputed(context.bucket_name) from None
             relay = self._services.relay
-            if relay is None or context.request.relayed:
+            if relay is None or not relay.reaches(error.region):
                 raise error.redirect from None
             return await relay.forward(context, stream, error, now_seconds)
         except DomainError as error:
@@ -147,6 +138,36 @@ class Pipeline:
         except S3Error as failure:
             call.authorization.mask_not_found(failure)
             raise
+
+    async def _serve_region(self, call: Call, receiver: RegionReceiver, now_seconds: float) -> Response:
+        """Serve a request from a node of another region."""
+        if call.request.raw_path == PROOF_PATH:
+            call.context.is_counted_elsewhere = True
+            return receiver.prove_certificate(call.request)
+        routing = receiver.unwrap(call.request, now_seconds)
+        if routing.is_website:
+            return await self._serve_website(call, self._addressing, routing.host_bucket)
+        return await self._serve_s3(call, now_seconds, routing)
+
+    async def _serve_s3(self, call: Call, now_seconds: float, routing: Routing | None = None) -> Response:
+        context, request, flight = call.context, call.request, call.flight
+        operation = self._route(context, None if routing is None else routing.host_bucket)
+        headers = request.headers
+        context.principal, context.payload = await self._authenticator.authenticate(
+            request, now_seconds, context.bucket_name if context.virtual_host else ""
+        )
+        principal = context.principal
+        if principal is not None:
+            flight.assign_caller(principal)
+        if request.headers is not headers and COPY_SOURCE in request.headers:
+            # A presigned URL can carry the copy source header in its query, so route the request again.
+            operation = context.operation = self._router.match(request, operation.scope)
+        if operation.needs_bucket:
+            await self._find_bucket(call, operation)
+        is_costly = operation.name in COSTLY_OPERATIONS
+        await flight.schedule(request_kind(operation.name, context.bucket_name, request), is_costly=is_costly)
+        serving = self._serve(call, operation)
+        return await (in_turns(serving) if is_costly else serving)
 
     def _is_path_style(self, request: S3Request) -> bool:
         return not self._addressing.has_bucket_host(request)
@@ -162,7 +183,7 @@ class Pipeline:
             return None
         return self._admin if await self._admin.serves(request) else None
 
-    def _route(self, context: RequestContext) -> Operation:
+    def _route(self, context: RequestContext, host_bucket: str | None) -> Operation:
         """Determine the bucket, key and operation. An invalid request fails here, before authentication."""
         request = context.request
         check_header_size(request.headers, self._settings.max_header_bytes)
@@ -171,7 +192,7 @@ class Pipeline:
             context.bucket_name = control_request_bucket(request)
             operation = self._router.match_control(request.method)
         elif operation is None:
-            address = self._addressing.address(request)
+            address = self._addressing.address(request, host_bucket)
             context.bucket_name, context.key = address.bucket, address.key
             context.virtual_host = address.virtual_host
             operation = self._router.match(request, address.scope)
@@ -203,7 +224,7 @@ class Pipeline:
                 response.headers.append((b"x-anvil-change", b"%d" % change))
         return response
 
-    async def _serve_website(self, call: Call, websites: AddressParser) -> Response:
+    async def _serve_website(self, call: Call, websites: AddressParser, host_bucket: str | None = None) -> Response:
         """Serve a website request. Such requests are always anonymous, and their query is ignored."""
         context, original = call.context, call.request
         context.for_browser = True
@@ -211,7 +232,7 @@ class Pipeline:
         if operation is None:
             raise S3Error("MethodNotAllowed", fields={"Method": original.method, "ResourceType": "OBJECT"})
         request = call.request = context.request = original.without_query()
-        address = websites.address(request)
+        address = websites.address(request, host_bucket)
         context.operation, context.bucket_name, context.virtual_host = operation, address.bucket, True
         await self._find_bucket(call, operation)
         assert context.bucket is not None

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from dataplane.telemetry.traffic import TrafficCounter
     from dataplane.watch.watches import WatchManager
     from s3gateway.access_logs.recorder import AccessLogRecorder
+    from s3gateway.regions.receiver import RegionReceiver
     from s3gateway.regions.relay import RegionRelay
-    from s3gateway.regions.relay_header import RelayKeys
     from s3gateway.select.queries import QueryRunner
 
 
@@ -55,8 +55,8 @@ class GatewayServices:
     """The shared SQLite databases that are stored in buckets."""
     relay: RegionRelay | None = None
     """The proxy for buckets in other regions. Without it, clients are redirected."""
-    relay_keys: RelayKeys | None = None
-    """The keys that verify requests forwarded by a node in another region."""
+    receiver: RegionReceiver | None = None
+    """The verifier of the requests that other regions forward."""
     monitoring: MinioMonitoring | None = None
     traffic: TrafficCounter | None = None
     """The request counters behind the traffic charts."""

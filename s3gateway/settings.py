@@ -5,7 +5,7 @@ Limits match those of AWS unless noted otherwise.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network
 
@@ -32,6 +32,10 @@ class GatewaySettings:
     """The patterns of the origins that are allowed where no bucket has CORS rules (CORS_ALLOW_ORIGINS)."""
     region_endpoints: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """The node URLs of each other region, in order of preference. The mapping can change at any time."""
+    outdated_regions: Collection[str] = ()
+    """The other regions that have a node of 0.4.0. The collection can change at any time."""
+    requires_tls: bool = False
+    """Whether plain HTTP is refused (TLS_REQUIRED), also if another region has received it."""
     host_id: str = "anvil"
     """The node identifier that is sent as x-amz-id-2 and HostId."""
     server_name: str = "Anvil"

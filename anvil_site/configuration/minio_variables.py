@@ -247,7 +247,7 @@ VARIABLES: Final = (
     _ignored("ARGS ENDPOINTS", "Give the directories as arguments or in `MINIO_VOLUMES`."),
     _ignored(
         "ETCD_* PUBLIC_IPS DNS_WEBHOOK_ENDPOINT",
-        "Buckets get no DNS records. Regions share them through `GLOBAL_DATABASE_URL` and `CROSS_REGION`.",
+        "Buckets get no DNS records. Regions share them through `GLOBAL_DATABASE_URL`.",
     ),
     _ignored(
         "API_CLUSTER_DEADLINE API_REMOTE_TRANSPORT_DEADLINE DRIVE_MAX_TIMEOUT",

@@ -121,9 +121,6 @@ def _cluster_problems(options: Options) -> list[str]:
             )
     if len(options.public_cluster_addrs) > MAX_ADDRESSES:
         problems.append(f"PUBLIC_CLUSTER_ADDRS: names more than {MAX_ADDRESSES} addresses")
-    # The secret of a self-managed cluster is in its stores, which have not been read yet.
-    if options.cross_region == "proxy" and options.cluster_secret is None and options.global_database_url:
-        problems.append("CLUSTER_SECRET is missing: CROSS_REGION is proxy, and regions authenticate with the secret")
     return problems
 
 

@@ -131,11 +131,12 @@ class Options(SignInOptions):
         "",
         "Failure domain of this node: a rack, a zone. The shards of an object are spread over failure domains.",
     )
-    cross_region: str = _option(
+    cross_region: str | None = _option(
         "CROSS_REGION",
         kinds.choice("redirect", "proxy"),
-        "redirect",
-        "How to answer requests for a bucket of another region: redirect to that region, or proxy the request to it.",
+        "",
+        "How to answer requests for a bucket of another region. The default is proxy, except until that region has "
+        "been upgraded.",
     )
     metadata_cache_ttl_seconds: float = _option(
         "METADATA_CACHE_TTL_SECS",

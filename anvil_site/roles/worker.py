@@ -50,6 +50,7 @@ from anvil_site.node.delegation import open_access_logs
 from anvil_site.node.engine import Engine, member_standby_url, open_engine
 from anvil_site.node.features.access.accounts import build_accounts
 from anvil_site.node.features.access.console_store import store_access
+from anvil_site.node.features.access.forwarding import Forwarding, open_forwarding
 from anvil_site.node.features.buckets.notifications import WebhookRegistry
 from anvil_site.node.features.buckets.standbys import StandbyEndpoint
 from anvil_site.node.features.buckets.watches import open_watches
@@ -112,8 +113,6 @@ from dataplane.telemetry.metric_values import flush_periodically
 from dataplane.watch.watches import WatchManager
 from s3gateway.app import S3Gateway
 from s3gateway.operations.handlers import load_handlers
-from s3gateway.regions.relay import RegionRelay
-from s3gateway.regions.relay_header import RelayKeys
 from s3gateway.routing.table import OPERATIONS
 from s3gateway.select.queries import QueryRunner
 from s3gateway.select.queries import installed as select_is_installed
@@ -151,12 +150,13 @@ async def serve(
         membership = Membership(waiting=initial_wait_reason(options))
         certificate = await stack.enter_async_context(_open_certificate(options, arguments))
         readiness = _readiness(options, node, membership, listener)
-        names = partial(visible_names, options, directory, _gateway_settings(options, node, regions))
+        settings = _gateway_settings(options, node, regions)
+        forwarding = await stack.enter_async_context(open_forwarding(options, settings, engine, certificate))
+        names = partial(visible_names, options, directory, settings)
         opening = open_monitoring(options, node, engine, membership, readiness, names=names, certificate=certificate)
         health, metrics, minio, node_calls = await stack.enter_async_context(opening)
-        gateway = await stack.enter_async_context(
-            _open_gateway(options, node, engine, directory, watches=watches, regions=regions, monitoring=minio)
-        )
+        s3 = _open_gateway(options, node, engine, directory, watches=watches, forwarding=forwarding, monitoring=minio)
+        gateway = await stack.enter_async_context(s3)
         install(replace(get_deployment(), store=store_access(gateway, node, options), metrics=metrics.render))
         membership.subscribe(engine.set_peers)
         if options.cluster_secret is not None:
@@ -263,18 +263,13 @@ async def _open_gateway(
     directory: DjangoDirectory,
     *,
     watches: WatchManager,
-    regions: RegionEndpoints,
+    forwarding: Forwarding,
     monitoring: MinioMonitoring,
 ) -> AsyncIterator[S3Gateway]:
     assert options.jwt_secret is not None  # The secret is either configured or generated.
     async with AsyncExitStack() as stack:
         pool, keys = engine.metadata.pool, engine.content_keys
-        settings = _gateway_settings(options, node, regions)
-        relay_keys = _relay_keys(engine)
-        relay = None
-        if relay_keys is not None and options.cross_region == "proxy":
-            relay = RegionRelay(settings, relay_keys)
-            stack.push_async_callback(relay.close)
+        settings = forwarding.settings
         access_logs = open_access_logs(options, engine, directory, settings)
         stack.push_async_callback(access_logs.close)
         queries = QueryRunner() if select_is_installed() else None
@@ -309,20 +304,12 @@ async def _open_gateway(
             vectors=VectorStore(pool, keys),
             tables=stack.enter_context(open_table_catalog(pool, options.jwt_secret)),
             personal_dbs=personal_dbs,
-            relay=relay,
-            relay_keys=relay_keys,
+            relay=forwarding.relay,
+            receiver=forwarding.receiver,
             monitoring=monitoring,
             traffic=traffic.traffic,
         )
         yield S3Gateway(services, bind_request_id=logs.request_id.set)
-
-
-def _relay_keys(engine: Engine) -> RelayKeys | None:
-    if not engine.secrets.accepted:
-        return None
-    keys = RelayKeys.of(*engine.secrets.accepted)
-    engine.secrets.subscribe(keys.replace)
-    return keys
 
 
 def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoints) -> GatewaySettings:
@@ -332,6 +319,8 @@ def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoi
         accepts_any_region=ANY_REGION_VARIABLE in os.environ,
         accepts_minio_policies=SERVER_MODE_VARIABLE in os.environ,
         region_endpoints=regions.urls,
+        outdated_regions=regions.outdated,
+        requires_tls=_requires_tls(options, node),
         accountless_tenant=options.accountless_tenant,
         domains=options.s3_domains,
         website_domains=options.s3_website_domains,

@@ -7,6 +7,8 @@ from typing import Final
 from django.conf import settings
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from s3gateway.regions.forwarded_requests import PATH_PREFIX
+
 _SANDBOX: Final = (b"content-security-policy", b"sandbox allow-scripts allow-forms allow-popups allow-downloads")
 """Without `allow-same-origin`, a page gets an origin of its own, and so cannot use the console's session."""
 _NOSNIFF: Final = (b"x-content-type-options", b"nosniff")
@@ -33,7 +35,8 @@ def isolate_from_console(gateway: ASGIApp, bucket_suffixes: tuple[bytes, ...]) -
 
         host = _host_name(next((value for name, value in scope["headers"] if name == b"host"), b""))
         is_separate = host.endswith(bucket_suffixes) and host not in console_hosts
-        await gateway(scope, receive, send if is_separate else send_sandboxed)
+        is_forwarded = scope["raw_path"].startswith(PATH_PREFIX)  # The region that the browser has called decides.
+        await gateway(scope, receive, send if is_separate or is_forwarded else send_sandboxed)
 
     return application
 

@@ -22,7 +22,7 @@ ADVICE: Final[Mapping[str, str]] = {
     "InsufficientStorage": "A [disk is full](../operate/drives.md), or deleted data has not been freed yet.",
     "InternalError": "This is a bug. The node's log has the traceback.",
     "InvalidObjectState": "[Restore the object](../use/storage-classes.md) first.",
-    "PermanentRedirect": "The bucket is in [another region](../deploy/regions.md).",
+    "PermanentRedirect": "A node does not forward to [the bucket's region](../deploy/regions.md).",
     "QuotaExceeded": "Check the [quota](../operate/monitor.md) of the bucket and of its tenant.",
     "RequestTimeTooSkewed": "The client's clock differs from the node's by more than 15 minutes.",
     "RequestTimeout": "The client stopped sending, or sent too slowly. Check the client and its network.",

@@ -128,7 +128,7 @@ class AccessLogRecorder:
             total_milliseconds=round(total * 1000),
             first_byte_milliseconds=None if first_byte is None else round(first_byte * 1000),
         )
-        if DocumentKind.LOGGING in bucket.documents:
+        if DocumentKind.LOGGING in bucket.documents and bucket.region == self._settings.region:
             self._take(logged)
         if context.copied is not None and outcome.code == "200":
             self._take(replace(logged, bucket=context.copied.bucket, copied=context.copied))

@@ -51,6 +51,11 @@ def redirect(bucket: BucketRecord, settings: GatewaySettings) -> S3Error:
     return S3Error("PermanentRedirect", fields=fields, headers=((b"x-amz-bucket-region", bucket.region.encode()),))
 
 
+def region_disputed(name: str) -> S3Error:
+    """Return the error for a forwarded request whose bucket is not here. Forwarding it again could form a loop."""
+    return S3Error("ServiceUnavailable", f"The regions do not agree yet on where {name!r} is. Please try again.")
+
+
 def check_expected_owner(request: S3Request, bucket: BucketRecord, header: bytes = EXPECTED_OWNER) -> None:
     """Raise AccessDenied if the request names an expected bucket owner other than the bucket's tenant."""
     expected = request.header(header)

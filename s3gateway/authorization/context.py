@@ -64,5 +64,7 @@ class RequestContext:
     """Whether the request was allowed only by an ACL."""
     logged_entries: bool = False
     """Whether entries of an archive were logged. In that case, the key in the URL was not written."""
+    is_counted_elsewhere: bool = False
+    """Whether the request belongs in another region's traffic statistics."""
     logged_as: str = ""
     """The operation name for the bucket's access log, if it differs from the operation that was authorized."""

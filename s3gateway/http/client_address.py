@@ -33,6 +33,8 @@ def origin_of(request: S3Request, proxies: Sequence[Network]) -> ClientOrigin:
     Only `proxies` are trusted, since other peers can forge forwarding headers or pass on forged ones. The client is the
     nearest address that is not a trusted proxy. Earlier entries of the header are ignored.
     """
+    if request.relayed_from is not None:
+        return ClientOrigin(*request.relayed_from)
     peer = _address(request.client_host)
     headers = request.headers
     if peer is None or not _is_trusted(peer, proxies):
@@ -60,6 +62,12 @@ def client_scheme(request: S3Request) -> str:
     """Return the client's URL scheme as reported by any proxy. Use it only for URLs sent back to the same client."""
     reported = (request.header(_FORWARDED_PROTOCOL) or request.scheme).partition(",")[0]
     return "https" if reported.strip().lower() == "https" else "http"
+
+
+def may_have_tls(request: S3Request) -> bool:
+    """Return whether the connection has TLS, or any proxy says that the client's has."""
+    reported = request.headers.get(_FORWARDED_PROTOCOL, b"") + request.headers.get(b"forwarded", b"")
+    return request.scheme == "https" or b"https" in reported.lower()
 
 
 def _forwarded_address(text: str) -> IPv4Address | IPv6Address | None:

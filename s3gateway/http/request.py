@@ -99,7 +99,7 @@ class S3Request:
         "query_limit",
         "raw_path",
         "raw_query",
-        "relayed",
+        "relayed_from",
         "scheme",
         "sent_headers",
         "signature",
@@ -127,8 +127,8 @@ class S3Request:
         self.headers = headers
         self.sent_headers = headers
         """The headers as received. `headers` also includes those taken from the query of a presigned URL."""
-        self.relayed = False
-        """Whether a node in another region forwarded the request."""
+        self.relayed_from: tuple[str | None, bool | None, str] | None = None
+        """The client's origin, if a node in another region forwarded the request."""
         self.signature: SignatureInfo | None = None
         """The details of the S3 signature, set once it has been verified."""
         self.depends_on_client = False
@@ -163,7 +163,7 @@ class S3Request:
         return S3Request(self.method, quote(self.raw_path, safe="/~").encode(), self.raw_query, self.headers)
 
     def without_query(self) -> S3Request:
-        return S3Request(
+        request = S3Request(
             self.method,
             self.raw_path,
             b"",
@@ -174,6 +174,14 @@ class S3Request:
             tls_cipher=self.tls_cipher,
             http_version=self.http_version,
         )
+        request.relayed_from = self.relayed_from
+        return request
+
+    def adopt_origin(self, origin: tuple[str | None, bool | None, str], scheme: str) -> None:
+        """Describe the client's connection to another region instead of the one between the regions."""
+        self.relayed_from = origin
+        self.client_host, self.scheme = origin[0] or self.client_host, scheme
+        self.tls_version, self.tls_cipher = origin[2], ""
 
     @property
     def query(self) -> QueryParams:

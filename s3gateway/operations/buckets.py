@@ -7,7 +7,7 @@ from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.errors import BucketAlreadyOwnedByYou
-from s3gateway.authorization.bucket_lookup import RemoteRegionError
+from s3gateway.authorization.bucket_lookup import RemoteRegionError, look_up_bucket
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_logging import deliver_before_deletion, discard_after_deletion
@@ -121,7 +121,10 @@ async def create_bucket(call: Call) -> Response:
             actor=call.actor,
         )
     except BucketAlreadyOwnedByYou:
-        if lock == "true" and not (await call.find_bucket(name)).object_lock:
+        existing = await look_up_bucket(call.directory, name)
+        if existing.region != call.settings.region:
+            raise
+        if lock == "true" and not existing.object_lock:
             raise  # Success would promise a protection that the bucket lacks.
         if call.settings.region != "us-east-1" or not await try_reset_bucket_acl(call, name, documents):
             raise

@@ -1,52 +1,41 @@
-"""Proxies requests to the region that holds their bucket (CROSS_REGION=proxy).
+"""Forwards requests to the region that holds their bucket.
 
-Headers and body are forwarded unchanged, so that the client's signature stays valid and the remote node authorizes the
-request. Bodies are streamed in both directions.
+The client's signature stays valid, so the node of that region authorizes the request. Bodies are streamed in both
+directions.
 """
 
 from __future__ import annotations
 
-import asyncio
 import logging
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from typing import Final
 
 import aiohttp
-from yarl import URL
 
-from dataplane.net.resolver import CachingResolver
-from dataplane.net.sessions import create_session
-from dataplane.runtime.circuit_breaker import CircuitBreaker
+from dataplane.net.sessions import describe_failure
 from s3gateway.authorization.bucket_lookup import RemoteRegionError
 from s3gateway.authorization.context import RequestContext
-from s3gateway.http.client_address import origin_of
-from s3gateway.http.errors import S3Error
+from s3gateway.http.client_address import ClientOrigin, may_have_tls, origin_of
 from s3gateway.http.request import S3Request
-from s3gateway.http.response import Headers, Piece, Response
-from s3gateway.http.stream import RequestStream
-from s3gateway.regions.relay_header import RELAY_HEADER, RELAY_TLS_HEADER, RelayKeys
+from s3gateway.http.response import Headers, Response
+from s3gateway.http.stream import ClientDisconnected, RequestStream
+from s3gateway.regions.forwarded_requests import (
+    DROPPED_HEADERS,
+    HOP_BY_HOP,
+    RegionKeys,
+    Routing,
+    WrappedRequest,
+    with_query,
+    wrap,
+)
+from s3gateway.regions.links import SILENT, RegionLink, RegionLinks, unreachable
+from s3gateway.regions.relay_header import RelayKeys
 from s3gateway.settings import GatewaySettings
 
 logger = logging.getLogger("s3gateway.regions.relay")
 
-CONNECT_SECONDS: Final = 3.0
-MAX_CONNECTIONS: Final = 256
-"""A worker's limit on connections to all other regions. Further requests wait, subject to their usual timeout."""
-PIECE_BYTES: Final = 256 << 10
-MAX_HEADERS: Final = 4096
-"""The maximum number of response headers. Each metadata entry is a header, and a name can be a single letter."""
-
 REQUEST_ID: Final = b"x-amz-request-id"
-_HOP_BY_HOP: Final = frozenset({b"connection", b"keep-alive", b"proxy-connection", b"te", b"trailer", b"upgrade"})
-"""The hop-by-hop headers, which a proxy must not forward (RFC 9110, section 7.6.1)."""
-_DROPPED_REQUEST_HEADERS: Final = _HOP_BY_HOP | {
-    b"expect",
-    b"transfer-encoding",
-    b"http2-settings",
-    RELAY_HEADER,
-    RELAY_TLS_HEADER,
-}
-_DROPPED_RESPONSE_HEADERS: Final = _HOP_BY_HOP | {
+_DROPPED_RESPONSE_HEADERS: Final = HOP_BY_HOP | {
     b"content-length",
     b"date",
     b"server",
@@ -56,106 +45,139 @@ _DROPPED_RESPONSE_HEADERS: Final = _HOP_BY_HOP | {
     REQUEST_ID,
 }
 """The response headers that are not forwarded, because this node sets its own."""
+_GATEWAY_ERRORS: Final = (502, 503, 504)
+_BUFFERED_BYTES: Final = 16 << 20
+"""How much of an upload the sockets may take in any case. Progress beyond it shows that the peer is alive."""
+
+
+class RemoteResponse:
+    """The response of another region, and an iterator over its body. Unless that is read to the end, close it."""
+
+    def __init__(self, link: RegionLink, head: aiohttp.ClientResponse) -> None:
+        self.head = head
+        self._link = link
+
+    def __aiter__(self) -> AsyncIterator[bytes]:
+        return self
+
+    async def __anext__(self) -> bytes:
+        if piece := await self.read():
+            return piece
+        raise StopAsyncIteration
+
+    async def read(self, max_bytes: int | None = None) -> bytes:
+        """Return the next piece, or b"" at the end. Raises `aiohttp.ClientError`."""
+        content = self.head.content
+        with self._link.watched(self.head.close):
+            piece = await (content.readany() if max_bytes is None else content.read(max_bytes))
+        self._link.heard()
+        return piece
+
+    def close(self) -> None:
+        """Release the connection, which is reused only if the whole body has arrived."""
+        self.head.release()
+
+    async def aclose(self) -> None:
+        self.close()
 
 
 class RegionRelay:
-    """A worker's cross-region proxy. Create it within the event loop and close it after the last request."""
+    """A worker's proxy to the other regions. Create it within the event loop and close it after the last request."""
 
-    def __init__(self, settings: GatewaySettings, keys: RelayKeys) -> None:
+    def __init__(self, settings: GatewaySettings, keys: RegionKeys, outdated_keys: RelayKeys | None = None) -> None:
+        """Create the relay. It forwards to regions with nodes of 0.4.0 only if it has `outdated_keys` for them."""
         self._settings = settings
         self._keys = keys
-        self._resolver = CachingResolver()
-        self._breaker = CircuitBreaker()
-        self._session = create_session(
-            aiohttp.TCPConnector(limit=MAX_CONNECTIONS, resolver=self._resolver),
-            connect_seconds=CONNECT_SECONDS,  # The request has its own timeouts.
-            read_bufsize=PIECE_BYTES,
-            max_headers=MAX_HEADERS,
-        )
+        self._outdated_keys = outdated_keys
+        self.links = RegionLinks(settings, keys)
 
-    async def close(self) -> None:
-        await self._session.close()
-        await self._resolver.close()
+    async def aclose(self) -> None:
+        await self.links.close()
+
+    def reaches(self, region: str) -> bool:
+        return self._outdated_keys is not None or region not in self._settings.outdated_regions
+
+    def origin(self, request: S3Request) -> ClientOrigin:
+        """Return what policies would see in this region. The other one may have other proxies."""
+        origin = origin_of(request, self._settings.trusted_proxies)
+        if origin.secure and not origin.tls_version:
+            return origin._replace(tls_version=self._settings.proxy_tls_version)
+        return origin
 
     async def forward(
         self, context: RequestContext, stream: RequestStream, remote: RemoteRegionError, now_seconds: float
     ) -> Response:
         """Forward the request and return the remote response, adopting its request ID. Raises ServiceUnavailable."""
-        request = context.request
-        if remote.document is not None:
-            body: AsyncGenerator[bytes, None] | bytes | None = remote.document
-        else:
-            body = None if stream.finished else _pieces(stream)
-        response = await self._send(request, body, remote.region, now_seconds)
-        context.request_id = response.headers.get(REQUEST_ID.decode(), context.request_id)
-        return _reply(request, response)
 
-    async def _send(
-        self, request: S3Request, body: AsyncGenerator[bytes, None] | bytes | None, region: str, now_seconds: float
-    ) -> aiohttp.ClientResponse:
-        origin = origin_of(request, self._settings.trusted_proxies)
-        mark = self._keys.mark(request, origin, now_seconds)
-        headers = [
-            (name, value) for name, value in request.sent_headers.items() if name not in _DROPPED_REQUEST_HEADERS
+        def body(link: RegionLink) -> bytes | _Upload | None:
+            return remote.document if remote.document is not None or stream.finished else _Upload(stream, link)
+
+        response = await self.send(context, remote.region, now_seconds, body)
+        head = response.head
+        context.request_id = head.headers.get(REQUEST_ID.decode(), context.request_id)
+        context.is_counted_elsewhere = True
+        headers: Headers = [
+            (name, value)
+            for name, value in ((name.lower(), value) for name, value in head.raw_headers)
+            if name not in _DROPPED_RESPONSE_HEADERS and not name.startswith(b"access-control-")  # It has its own.
         ]
-        lines = [(name.decode("latin-1"), value.decode("utf-8", "surrogateescape")) for name, value in headers]
-        lines.append((RELAY_HEADER.decode(), mark.decode()))
-        if origin.tls_version:
-            lines.append((RELAY_TLS_HEADER.decode(), self._keys.mark_tls(request, mark, origin.tls_version).decode()))
-        target = request.raw_path.decode("latin-1") + ("?" + request.raw_query.decode("latin-1")) * bool(
-            request.raw_query
-        )
-        for endpoint in self._ranked_endpoints(region):
-            try:
-                response = await self._session.request(
-                    request.method,
-                    URL(endpoint + target, encoded=True),
-                    headers=lines,
-                    data=body,
-                    allow_redirects=False,
-                )
-            except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
-                self._breaker.record_failure(endpoint, asyncio.get_running_loop().time())
-                logger.warning("Node of another region unreachable", extra={"region": region, "why": str(error)})
-                continue  # None of the body has been consumed.
-            except (aiohttp.ClientError, UnicodeEncodeError, ValueError) as error:
-                logger.warning("Forwarding to another region failed", extra={"region": region, "why": str(error)})
-                break
-            self._breaker.record_success(endpoint)
-            return response
-        raise S3Error(
-            "ServiceUnavailable", f"The region {region!r}, where the bucket is, is unreachable. Please try again."
-        )
+        if head.status in (204, 304):
+            response.close()
+            return Response(head.status, headers)
+        return Response(head.status, headers, response, head.content_length)
 
-    def _ranked_endpoints(self, region: str) -> list[str]:
-        """Return a region's endpoints with recently unreachable ones last, since each connect timeout costs seconds."""
-        now = asyncio.get_running_loop().time()
-        endpoints = self._settings.region_endpoints.get(region, ())
-        return sorted(endpoints, key=lambda endpoint: self._breaker.is_open(endpoint, now))
+    async def send(
+        self,
+        context: RequestContext,
+        region: str,
+        now_seconds: float,
+        body: Callable[[RegionLink], object] | None = None,
+    ) -> RemoteResponse:
+        """Send the client's request. Without `body`, ask only for the source of its copy. Raises ServiceUnavailable."""
+        request = context.request
+        routing = Routing(context.bucket_name if context.virtual_host else "", context.for_browser, body is None)
+        wrapped = self._wrap(request, routing, region, now_seconds)
+
+        async def attempt(link: RegionLink) -> RemoteResponse:
+            return RemoteResponse(link, await link.request(wrapped, None if body is None else body(link)))
+
+        try:
+            response = await self.links.send(region, attempt, needs_tls=may_have_tls(request))
+        except (aiohttp.ClientError, TimeoutError, ValueError) as error:
+            if isinstance(error.__cause__, ClientDisconnected):
+                raise ClientDisconnected from None
+            why = SILENT if isinstance(error, TimeoutError) else f"the connection failed ({describe_failure(error)})"
+            logger.warning("Forwarding to another region failed", extra={"region": region, "why": why})
+            raise unreachable(region, why) from None
+        if response.head.status in _GATEWAY_ERRORS and REQUEST_ID.decode() not in response.head.headers:
+            response.close()
+            raise unreachable(region, f"its load balancer answered with the status {response.head.status}")
+        return response
+
+    def _wrap(self, request: S3Request, routing: Routing, region: str, now_seconds: float) -> WrappedRequest:
+        origin = self.origin(request)
+        if self._outdated_keys is None or region not in self._settings.outdated_regions:
+            return wrap(self._keys, request, origin, routing, now_seconds)
+        dropped = DROPPED_HEADERS | HOP_BY_HOP
+        headers = {name: value for name, value in request.sent_headers.items() if name not in dropped}
+        headers |= self._outdated_keys.headers(request, origin, now_seconds)
+        return WrappedRequest(request.method, with_query(request.raw_path, request), headers)
 
 
-async def _pieces(body: RequestStream) -> AsyncGenerator[bytes, None]:
+class _Upload(aiohttp.AsyncIterablePayload):
+    """The client's body. Once a part of it is gone, aiohttp must not repeat the request with the rest."""
+
+    def __init__(self, stream: RequestStream, link: RegionLink) -> None:
+        super().__init__(_pieces(stream, link))
+        self._stream = stream
+
+    @property
+    def consumed(self) -> bool:
+        return self._stream.started
+
+
+async def _pieces(body: RequestStream, link: RegionLink) -> AsyncGenerator[bytes, None]:
     while piece := await body.read():
         yield piece
-
-
-def _reply(request: S3Request, response: aiohttp.ClientResponse) -> Response:
-    headers: Headers = [
-        (name, value)
-        for name, value in ((name.lower(), value) for name, value in response.raw_headers)
-        if name not in _DROPPED_RESPONSE_HEADERS and not name.startswith(b"access-control-")  # This node adds its own.
-    ]
-    length = response.headers.get("Content-Length")
-    if response.status in (204, 304):
-        response.release()
-        return Response(response.status, headers)
-    size = int(length) if length is not None else None
-    return Response(response.status, headers, _body(response, empty=request.method == "HEAD"), size)
-
-
-async def _body(response: aiohttp.ClientResponse, *, empty: bool) -> AsyncIterator[Piece]:
-    """Yield the remote response body. If it is not read to the end, the connection is closed instead of reused."""
-    async with response:
-        if not empty:
-            async for piece in response.content.iter_any():
-                yield piece
+        if body.received_bytes > _BUFFERED_BYTES:
+            link.heard()

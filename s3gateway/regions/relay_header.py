@@ -1,8 +1,8 @@
-"""Signs and verifies the header that marks a request as forwarded by a node in another region.
+"""Signs and verifies the header that marks a forwarded request in a region with nodes of 0.4.0.
 
 The header is authenticated with the cluster secret. It only conveys the client's address and that the request was
 forwarded, so the receiver still verifies the client's own signature. The header's signature covers the request, which
-prevents its reuse for another one.
+prevents its reuse for another one. `forwarded_requests.py` has the format of later nodes.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -50,6 +50,14 @@ class RelayKeys:
         """Return the value of the TLS header, which is valid only together with the relay header `mark`."""
         return version.encode() + b" " + _sign(self.keys[0], request, mark + b" " + version.encode())
 
+    def headers(self, request: S3Request, origin: ClientOrigin, now_seconds: float) -> dict[bytes, bytes]:
+        """Return the headers to add. With `Forwarded`, a node that lacks the secret does not trust the peer."""
+        mark = self.mark(request, origin, now_seconds)
+        headers = {RELAY_HEADER: mark, b"forwarded": b"for=unknown"}
+        if origin.tls_version:
+            headers[RELAY_TLS_HEADER] = self.mark_tls(request, mark, origin.tls_version)
+        return headers
+
     def _read_tls(self, request: S3Request) -> str:
         version, _, signature = request.headers.get(RELAY_TLS_HEADER, b"").partition(b" ")
         claim = request.headers[RELAY_HEADER] + b" " + version
@@ -58,20 +66,17 @@ class RelayKeys:
     def _is_signed(self, request: S3Request, claim: bytes, signature: bytes) -> bool:
         return any(hmac.compare_digest(signature, _sign(key, request, claim)) for key in self.keys)
 
-    def recognize(self, request: S3Request, now_seconds: float) -> Mapping[bytes, bytes]:
-        """Remove the relay header and return the remaining headers. If it is valid, apply its origin to the request."""
+    def recognize(self, request: S3Request, now_seconds: float) -> None:
+        """Remove the relay header and apply its origin to the request. If it is not valid, the origin is unknown."""
         origin = self.read(request.headers[RELAY_HEADER], request, now_seconds)
-        tls_version = self._read_tls(request)
-        removed = (RELAY_HEADER, RELAY_TLS_HEADER, *(() if origin is None else FORWARDED))
-        request.headers = {name: value for name, value in request.headers.items() if name not in removed}
         if origin is None:
-            logger.warning("Rejected a request forwarded from another region: invalid or expired signature")
+            logger.warning("Ignored the origin of a request from another region: invalid or expired signature")
+            request.adopt_origin(ClientOrigin(None, None), request.scheme)
         else:
-            request.relayed = True
-            request.client_host = origin.address or ""
-            request.scheme = "https" if origin.secure else "http"
-            request.tls_version, request.tls_cipher = tls_version, ""
-        return request.headers
+            origin = origin._replace(tls_version=self._read_tls(request))
+            request.adopt_origin(origin, "https" if origin.secure else "http")
+        removed = (RELAY_HEADER, RELAY_TLS_HEADER, *FORWARDED)
+        request.headers = {name: value for name, value in request.headers.items() if name not in removed}
 
     def read(self, value: bytes, request: S3Request, now_seconds: float) -> ClientOrigin | None:
         """Return the origin in a relay header, or None if the header is forged, expired or for another request."""

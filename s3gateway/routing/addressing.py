@@ -96,15 +96,17 @@ class AddressParser:
         self._bucket_of_host: Memo[bytes, str] = Memo(self._bucket_from_host)
         self._bucket_of_segment: Memo[bytes, str] = Memo(_bucket_from_segment)
 
-    def address(self, request: S3Request) -> RequestAddress:
-        """Return the bucket and key that a request names.
+    def address(self, request: S3Request, host_bucket: str | None = None) -> RequestAddress:
+        """Return the bucket and key that a request names. `host_bucket` is what another node has read from the host.
 
         Raises InvalidURI, InvalidBucketName, KeyTooLongError or UnauthorizedReservedNamespace.
         """
         path = request.raw_path
         if not path.startswith(b"/"):
             raise S3Error("InvalidURI")
-        bucket = self._bucket_of_host[request.headers.get(b"host", b"")] if self._suffixes else ""
+        bucket = host_bucket
+        if bucket is None:
+            bucket = self._bucket_of_host[request.headers.get(b"host", b"")] if self._suffixes else ""
         if bucket:
             check_bucket_name(bucket)
             raw_key, virtual_host = path[1:], True

@@ -65,8 +65,7 @@ def fall_silent(home: Site, europe: Site) -> None:
 def test_a_region_is_added_and_serves_without_the_first(regions: list[Site]) -> None:
     home, europe, _ = regions
     credentials = home.credentials
-    elsewhere = home.app(credentials).raw("GET", "/photos/cat")
-    assert (elsewhere.status, elsewhere.headers["x-amz-bucket-region"]) == (301, "europe")
+    wait_until(lambda: home.app(credentials).raw("GET", "/photos/cat").body == BODY, "the first region forwards")
     assert not (europe.stores[0] / "credentials.env").exists()
 
     home.stop()
@@ -101,7 +100,7 @@ def test_a_single_node_becomes_the_first_region_and_mistakes_are_explained(machi
     assert "anvil cluster init TOKEN" in europe.refusal("cluster", "join", token, *europe.flags)
     assert "adds a machine" in europe.refusal(*init, home.anvil("cluster", "token"))
     assert "has another REGION" in europe.refusal(*init, token, "--region=asia")
-    europe.serve("cluster", "init", token, "--cross-region=proxy")
+    europe.serve("cluster", "init", token)
     assert read(europe, home.credentials) == BODY
     assert "as the region europe" in europe.log.read_text()
     assert "already been used" in spare.refusal("cluster", "init", token, *spare.flags)

@@ -138,5 +138,4 @@ def test_a_region_is_added(cluster: Cluster) -> None:
         assert new.app.raw("PUT", "/european/key", body=body).status == 200
         assert new.app.raw("GET", "/european/key").body == body
         assert new.shards and not set(first.shards) & set(new.shards)
-        elsewhere = first.app.raw("GET", "/european/key")
-        assert (elsewhere.status, elsewhere.headers["x-amz-bucket-region"]) == (301, "europe")
+        wait_until(lambda: first.app.raw("GET", "/european/key").body == body, "the first region forwards")

@@ -181,7 +181,7 @@ def test_the_later_of_two_promotions_wins_and_a_running_home_steps_down(machines
         bucket = f"under-asia-{number}"
         wait_until(lambda at=site: _promotion(at) == _promotion(asia), "it follows")
         await_link(site, root, bucket)
-        assert asia.app(root).raw("HEAD", f"/{bucket}").status in (200, 301)
+        assert asia.app(root).raw("GET", f"/{bucket}", "location").status == 200
         wait_until(lambda at=site: not admits(at, root, key), "the loser's revocation holds")
     assert not is_guest(asia) and read(europe, root) == BODY
 

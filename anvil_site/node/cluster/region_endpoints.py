@@ -31,6 +31,8 @@ class RegionEndpoints:
     def __init__(self, region: str) -> None:
         self._region = region
         self._urls: dict[str, Sequence[str]] = {}
+        self.outdated: set[str] = set()
+        """The regions that have a node of the last release. It is updated in place too."""
 
     @property
     def urls(self) -> Mapping[str, Sequence[str]]:
@@ -40,12 +42,15 @@ class RegionEndpoints:
         """Refresh the endpoints, retaining the cached ones if the database is unavailable."""
         try:
             found = await in_thread(lambda: regions.endpoints(exclude=self._region))
+            outdated = await in_thread(regions.outdated) if found else set()
         except Error as error:
             logger.warning("Cannot read the endpoints of other regions", extra={"reason": " ".join(str(error).split())})
             return
         for gone in self._urls.keys() - found.keys():
             del self._urls[gone]
         self._urls.update(found)
+        self.outdated.clear()
+        self.outdated.update(outdated)
 
     async def run(self, changes: CommitWatcher) -> None:
         """Refresh the endpoints periodically until cancelled. `changes` must track the global database."""

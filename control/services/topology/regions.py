@@ -9,6 +9,7 @@ from control.models import Node, NodeState, Region
 from control.naming import validate_region_name
 from control.services import audit
 from control.services.origin import AuditOrigin
+from control.services.topology.node_versions import LAST_RELEASE
 from dataplane.errors import AlreadyExists, Conflict
 
 _AUDITED = ("name",)
@@ -48,6 +49,12 @@ def missing_node_advice(name: str) -> str:
     if nodes.exists() or not Region.objects.filter(name=name).exists():
         return ""
     return f"The region has no node, so it cannot hold buckets. Start a node with REGION={name}."
+
+
+def outdated() -> set[str]:
+    """Return the names of the regions that have a node of the last release."""
+    nodes = Node.objects.filter(version__startswith=LAST_RELEASE).exclude(state=NodeState.REMOVED)
+    return set(nodes.values_list("region__name", flat=True))
 
 
 def endpoints(*, exclude: str) -> dict[str, list[str]]:

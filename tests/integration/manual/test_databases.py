@@ -87,8 +87,7 @@ def test_add_and_retire_a_region(machine: Machine, databases: Databases, postgre
         europe.configure(shell_block("deploy/regions.md", "REGION=europe", addresses))
         with europe.serve():
             upload_photo(App(europe.url, "europe", app.access_key, app.secret_key))
-            response = app.raw("GET", f"/photos/{PHOTO_KEY}")
-            assert (response.status, response.headers["x-amz-bucket-region"]) == (301, "europe")
+            wait_until(lambda: app.raw("GET", f"/photos/{PHOTO_KEY}").status == 200, "the first region forwards")
 
         retire = shell_block("deploy/regions.md", "--name europe\n")
         with europe.serve() as node:

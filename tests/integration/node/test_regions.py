@@ -7,7 +7,7 @@ import os
 import ssl
 import urllib.error
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -30,12 +30,7 @@ SECRETS = {
     "ANVIL_SECRET_ENCRYPTION_KEY": os.urandom(32).hex(),
     "CLUSTER_SECRET": os.urandom(24).hex(),
 }
-_NEW_SECRET = os.urandom(24).hex()
-ROTATION = {
-    "america": {"CLUSTER_SECRET_PREVIOUS": _NEW_SECRET},
-    "europe": {"CLUSTER_SECRET": _NEW_SECRET, "CLUSTER_SECRET_PREVIOUS": SECRETS["CLUSTER_SECRET"]},
-}
-"""The regions are at steps 1 and 2 of a rotation of the cluster secret."""
+OWN: Mapping[str, Mapping[str, str]] = {"america": {"CROSS_REGION": "redirect"}, "europe": {}}
 
 
 class Region:
@@ -44,11 +39,11 @@ class Region:
     def __init__(self, node: Node, name: str, keys: dict[str, str]) -> None:
         self.node = node
         self.url = node.description["api_url"]
-        self._name, self._key = name, {"AccessKeyId": keys["client_id"], "SecretAccessKey": keys["client_secret"]}
+        self._name, self.key = name, {"AccessKeyId": keys["client_id"], "SecretAccessKey": keys["client_secret"]}
         self.s3 = self.client("s3")
 
     def client(self, service: str, key: dict[str, str] | None = None) -> Any:
-        key = key or self._key
+        key = key or self.key
         return boto3.client(
             service,
             endpoint_url=self.url,
@@ -75,24 +70,23 @@ def regions(postgres_cluster: Cluster, tmp_path_factory: pytest.TempPathFactory)
 
 @contextmanager
 def two_regions(
-    postgres_cluster: Cluster, folder: Path, prefix: str, **options: str
+    postgres_cluster: Cluster, folder: Path, prefix: str, own: Mapping[str, Mapping[str, str]] = OWN, **options: str
 ) -> Iterator[tuple[Region, Region]]:
-    """Run america, which redirects, and europe, which relays. `prefix` begins the names of their databases."""
+    """Run america and europe, each with its `own` options. `prefix` begins the names of their databases."""
     names = (f"{prefix}_global", f"{prefix}_america", f"{prefix}_europe")
     urls = [postgres_cluster.create(name) for name in names]
     nodes: list[Node] = []
     try:
-        for region, url, answer in (("america", urls[1], "redirect"), ("europe", urls[2], "proxy")):
+        for region, url in (("america", urls[1]), ("europe", urls[2])):
             node = Node(
                 folder / region,
                 {
                     **SECRETS,
-                    **ROTATION[region],
+                    **own[region],
                     **options,
                     "GLOBAL_DATABASE_URL": urls[0],
                     "REGIONAL_DATABASE_URL": url,
                     "REGION": region,
-                    "CROSS_REGION": answer,
                     "CLUSTER_LISTEN_ADDR": "/ip4/127.0.0.1/udp/0/quic-v1",
                     "ENABLE_MDNS": "false",
                     "WORKERS": "1",
@@ -202,12 +196,6 @@ def test_a_bucket_is_made_in_the_region_that_is_asked_for(regions: tuple[Region,
     europe.s3.delete_bucket(Bucket="made-from-afar")
     with pytest.raises(ClientError, match="IllegalLocationConstraint"):
         america.s3.create_bucket(Bucket="refused", CreateBucketConfiguration={"LocationConstraint": "europe"})
-
-
-def test_a_forwarded_request_is_recognized_during_a_rotation_of_the_secret(regions: tuple[Region, Region]) -> None:
-    america, europe = regions
-    europe.s3.list_objects_v2(Bucket="in-america")
-    assert "Rejected a request forwarded" not in america.node.log_text()
 
 
 def test_the_other_region_judges_the_caller(regions: tuple[Region, Region]) -> None:

@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
+import ssl
+import time
 from collections.abc import AsyncIterator, Iterator
-from contextlib import ExitStack, asynccontextmanager, contextmanager
+from contextlib import ExitStack, aclosing, asynccontextmanager, contextmanager
+from pathlib import Path
+from typing import Any
 
 import pytest
 from aiohttp import web
 
+from dataplane.telemetry.traffic import TrafficCounter
 from s3gateway.app import S3Gateway
-from s3gateway.regions import relay as relay_module
+from s3gateway.http.client_address import ClientOrigin
+from s3gateway.http.request import S3Request
+from s3gateway.regions import links
+from s3gateway.regions.forwarded_requests import RegionKeys, Routing, wrap
+from s3gateway.regions.receiver import RegionReceiver
 from s3gateway.regions.relay import RegionRelay
 from s3gateway.regions.relay_header import RelayKeys
 from s3gateway.settings import GatewaySettings
@@ -18,18 +28,33 @@ from tests.support.gateway import Fixture, gateway_over
 from tests.support.ports import free_ports
 from tests.support.requests.asgi_client import exchange
 from tests.support.requests.signing import signed
+from tests.support.tls import Authority
+
+KEYS = RegionKeys("primary", {"primary": bytes(32)})
+REGION = "eu-central-1"
 
 
 @asynccontextmanager
-async def gateway_to(*ports: int) -> AsyncIterator[S3Gateway]:
+async def gateway_to(
+    *ports: int, scheme: str = "http", traffic: TrafficCounter | None = None, **others: Any
+) -> AsyncIterator[S3Gateway]:
     """Whose bucket `abroad` is in a region with nodes at these ports."""
-    settings = GatewaySettings(region_endpoints={"eu-central-1": [f"http://127.0.0.1:{port}" for port in ports]})
-    keys = RelayKeys.of("the secret of a cluster")
-    relay = RegionRelay(settings, keys)
-    try:
-        yield gateway_over(Fixture().directory, None, settings, relay=relay, relay_keys=keys)
-    finally:
-        await relay.close()
+    settings = GatewaySettings(region_endpoints={REGION: [f"{scheme}://127.0.0.1:{port}" for port in ports]}, **others)
+    receiver = RegionReceiver(settings, KEYS, RelayKeys.of())
+    async with aclosing(RegionRelay(settings, KEYS)) as relay:
+        yield gateway_over(Fixture().directory, None, settings, relay=relay, receiver=receiver, traffic=traffic)
+
+
+async def refusal(gateway: S3Gateway, request: S3Request | None = None, status: int = 503) -> str:
+    reply = await exchange(gateway, request or signed("GET", "/abroad/k"))
+    assert reply.status == status
+    return reply.xml.findtext("Message") or ""
+
+
+def forwarded(keys: RegionKeys = KEYS, age_seconds: float = 0) -> S3Request:
+    origin = ClientOrigin("203.0.113.7", False)
+    method, target, headers = wrap(keys, signed("GET", "/abroad/k"), origin, Routing(), time.time() - age_seconds)
+    return S3Request(method, target, b"", headers)
 
 
 @contextmanager
@@ -48,23 +73,27 @@ def dropping_packets() -> Iterator[int]:
 
 
 @asynccontextmanager
-async def far_node(headers: dict[str, str], heard: list[bytes]) -> AsyncIterator[int]:
+async def far_node(
+    headers: dict[str, str], heard: list[bytes], status: int = 200, tls: ssl.SSLContext | None = None
+) -> AsyncIterator[int]:
     async def answer(request: web.Request) -> web.Response:
+        if request.path == "/_anvil/certificate":
+            return web.Response(body=b"forged proof")
         heard.append(await request.read())
-        return web.Response(headers=headers)
+        return web.Response(headers=headers, status=status)
 
     application = web.Application()
     application.router.add_route("*", "/{path:.*}", answer)
     runner = web.AppRunner(application)
     await runner.setup()
     listening = socket.create_server(("127.0.0.1", 0))
-    await web.SockSite(runner, listening).start()
+    await web.SockSite(runner, listening, ssl_context=tls).start()
     yield listening.getsockname()[1]
     await runner.cleanup()
 
 
 async def test_the_relay_fails_over_from_a_node_that_drops_packets(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(relay_module, "CONNECT_SECONDS", 0.3)
+    monkeypatch.setattr(links, "CONNECT_SECONDS", 0.3)
     headers = {f"x-amz-meta-{number}": "v" for number in range(600)}
     heard: list[bytes] = []
     async with far_node(headers, heard) as live:
@@ -82,3 +111,84 @@ async def test_an_unreachable_region_returns_503_with_its_name() -> None:
         reply = await exchange(gateway, signed("PUT", "/abroad/k", b"body"), [b"body"])
     assert (reply.status, reply.error) == (503, "ServiceUnavailable")
     assert "eu-central-1" in (reply.xml.findtext("Message") or "")
+
+
+async def test_a_silent_region_costs_only_the_first_requests_a_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(links, "SILENCE_SECONDS", 0.1)
+    monkeypatch.setattr(links, "PROBE_SECONDS", 0.5)
+    monkeypatch.setattr(links, "RECOVERY_SECONDS", 0.0)
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        async with gateway_to(frozen.getsockname()[1], max_parallel_requests=8) as gateway:
+            messages = await asyncio.gather(*(refusal(gateway) for _ in range(6)))
+            assert sum(f"{REGION!r} is unreachable: it does not answer" in each for each in messages) == 4
+            assert sum("Too many requests are waiting for the region" in each for each in messages) == 2
+            monkeypatch.setattr(links, "PROBE_SECONDS", 600.0)
+            async with asyncio.timeout(10):
+                assert "does not answer" in await refusal(gateway)
+
+
+async def test_the_error_of_a_load_balancer_is_given_the_name_of_its_region() -> None:
+    async with far_node({}, [], 502) as port, gateway_to(port) as gateway:
+        assert f"{REGION!r} is unreachable: its load balancer" in await refusal(gateway)
+
+
+async def test_a_request_with_tls_is_not_forwarded_without() -> None:
+    heard: list[bytes] = []
+    async with far_node({}, heard) as port, gateway_to(port) as gateway:
+        request = signed("GET", "/abroad/k")
+        request.headers = {**request.headers, b"x-forwarded-proto": b"https"}
+        assert "has no HTTPS address" in await refusal(gateway, request)
+    assert not heard
+
+
+async def test_a_server_that_nobody_vouches_for_gets_no_request(tmp_path: Path) -> None:
+    heard: list[bytes] = []
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    Authority(tmp_path).ca.issue_cert("127.0.0.1").configure_cert(tls)
+    async with far_node({}, heard, tls=tls) as port, gateway_to(port, scheme="https") as gateway:
+        assert "certificate is not trusted" in await refusal(gateway)
+    assert not heard
+
+
+async def test_a_region_with_nodes_of_the_last_release_gets_a_redirect() -> None:
+    async with gateway_to(free_ports(1)[0], outdated_regions={REGION}) as gateway:
+        await refusal(gateway, status=301)
+
+
+async def test_a_forwarded_request_is_not_forwarded_again() -> None:
+    heard: list[bytes] = []
+    async with far_node({}, heard) as port, gateway_to(port) as gateway:
+        assert "do not agree yet on where 'abroad' is" in await refusal(gateway, forwarded())
+    assert not heard
+
+
+async def test_a_request_whose_origin_is_not_proven_is_refused() -> None:
+    async with gateway_to() as gateway:
+        assert "same server keys" in await refusal(gateway, forwarded(RegionKeys("other", {"other": b"x" * 32})))
+        assert "clocks differ" in await refusal(gateway, forwarded(age_seconds=400))
+        other_key = forwarded()
+        other_key.raw_path += b"2"
+        assert "signature is wrong" in await refusal(gateway, other_key)
+
+
+async def test_a_server_key_is_accepted_in_both_rounds_of_its_rotation() -> None:
+    keys = {"primary": bytes(32), "next": b"x" * 32}
+    first, second = RegionKeys("primary", keys), RegionKeys("next", keys)
+    assert KEYS.is_signed(first.sign(b"any"), b"any")
+    assert first.is_signed(second.sign(b"any"), b"any")
+    assert second.is_signed(first.sign(b"any"), b"any")
+
+
+async def test_a_request_is_counted_only_by_the_region_that_answers_it() -> None:
+    traffic = TrafficCounter(lambda: None)
+    async with far_node({}, []) as port, gateway_to(port, traffic=traffic) as gateway:
+        assert (await exchange(gateway, signed("GET", "/abroad/k"))).status == 200
+    async with gateway_to(port, traffic=traffic) as gateway:
+        await refusal(gateway)
+    counted = traffic.take("node")["region"]
+    assert (counted.requests, counted.server_errors) == (1, 1)
+
+
+async def test_a_region_that_requires_tls_refuses_plain_requests_to_another() -> None:
+    async with gateway_to(requires_tls=True) as gateway:
+        assert "requires TLS" in await refusal(gateway, forwarded(), 400)

@@ -1,0 +1,41 @@
+"""Creates the services with which a worker forwards requests to other regions, and accepts theirs."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import aclosing, asynccontextmanager
+from typing import NamedTuple
+
+from anvil_site.configuration.options import Options
+from anvil_site.node.engine import Engine
+from anvil_site.tls.reloading import CertificateReloader
+from s3gateway.regions.forwarded_requests import RegionKeys
+from s3gateway.regions.receiver import RegionReceiver
+from s3gateway.regions.relay import RegionRelay
+from s3gateway.regions.relay_header import RelayKeys
+from s3gateway.settings import GatewaySettings
+
+
+class Forwarding(NamedTuple):
+    settings: GatewaySettings
+    receiver: RegionReceiver
+    relay: RegionRelay | None
+    """None if clients are redirected."""
+
+
+@asynccontextmanager
+async def open_forwarding(
+    options: Options, settings: GatewaySettings, engine: Engine, certificate: CertificateReloader | None
+) -> AsyncIterator[Forwarding]:
+    keys, outdated_keys = RegionKeys(*options.secret_keys), RelayKeys.of(*engine.secrets.accepted)
+    engine.secrets.subscribe(outdated_keys.replace)
+    receiver = RegionReceiver(
+        settings, keys, outdated_keys, lambda: "" if certificate is None else certificate.current.pair.chain
+    )
+    if options.cross_region == "redirect":
+        yield Forwarding(settings, receiver, None)
+        return
+    # A node of 0.4.0 with another cluster secret can take this node for the client, so the operator must opt in.
+    reaches_outdated = options.cross_region == "proxy" and bool(outdated_keys.keys)
+    async with aclosing(RegionRelay(settings, keys, outdated_keys if reaches_outdated else None)) as relay:
+        yield Forwarding(settings, receiver, relay)
