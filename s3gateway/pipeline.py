@@ -46,6 +46,7 @@ from s3gateway.iam.calls import service_of
 from s3gateway.minio_admin.adapter import MINIO_PREFIX, MinioAdminAdapter
 from s3gateway.operations.call import Call
 from s3gateway.operations.handlers import Handler, load_handlers
+from s3gateway.operations.remote_copy import send_copy_source
 from s3gateway.regions.certificate_proof import PROOF_PATH
 from s3gateway.regions.forwarded_requests import PATH_PREFIX, Routing
 from s3gateway.regions.receiver import RegionReceiver
@@ -145,6 +146,12 @@ class Pipeline:
             call.context.is_counted_elsewhere = True
             return receiver.prove_certificate(call.request)
         routing = receiver.unwrap(call.request, now_seconds)
+        call.context.is_counted_elsewhere = routing.reads_source
+        if routing.native_credentials:
+            self._route(call.context, routing.host_bucket)
+            principal = call.context.principal = await receiver.native_caller(*routing.native_credentials)
+            call.flight.assign_caller(principal)
+            return await send_copy_source(call)
         if routing.is_website:
             return await self._serve_website(call, self._addressing, routing.host_bucket)
         return await self._serve_s3(call, now_seconds, routing)
@@ -162,6 +169,8 @@ class Pipeline:
         if request.headers is not headers and COPY_SOURCE in request.headers:
             # A presigned URL can carry the copy source header in its query, so route the request again.
             operation = context.operation = self._router.match(request, operation.scope)
+        if routing is not None and routing.reads_source:
+            return await send_copy_source(call)
         if operation.needs_bucket:
             await self._find_bucket(call, operation)
         is_costly = operation.name in COSTLY_OPERATIONS

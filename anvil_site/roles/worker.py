@@ -151,7 +151,7 @@ async def serve(
         certificate = await stack.enter_async_context(_open_certificate(options, arguments))
         readiness = _readiness(options, node, membership, listener)
         settings = _gateway_settings(options, node, regions)
-        forwarding = await stack.enter_async_context(open_forwarding(options, settings, engine, certificate))
+        forwarding = await stack.enter_async_context(open_forwarding(options, settings, engine, directory, certificate))
         names = partial(visible_names, options, directory, settings)
         opening = open_monitoring(options, node, engine, membership, readiness, names=names, certificate=certificate)
         health, metrics, minio, node_calls = await stack.enter_async_context(opening)

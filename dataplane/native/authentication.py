@@ -88,12 +88,13 @@ class CallAuthenticator:
         """Authenticate a call and return its principal and origin. Raises the same errors as `principal`."""
         parsed = self.set_current_client(context)
         return NativeCaller(
-            await self._principal(parsed),
+            await self.holder(parsed.bearer, parsed.session_token),
             parsed.address,
             parsed.scheme,
             parsed.headers,
             request_id.get(),
             parsed.tls_version,
+            (parsed.bearer, parsed.session_token),
         )
 
     async def principal(self, context: Any) -> Principal:
@@ -101,7 +102,8 @@ class CallAuthenticator:
 
         Raises `InvalidToken`, `InvalidCredential` or `ExpiredToken`.
         """
-        return await self._principal(self.set_current_client(context))
+        parsed = self.set_current_client(context)
+        return await self.holder(parsed.bearer, parsed.session_token)
 
     async def require_relations(self, context: Any, rights: Iterable[tuple[str, str]]) -> Principal:
         """Return the caller if it has all `rights`, each an action of the family `relation:` and an object type.
@@ -118,13 +120,13 @@ class CallAuthenticator:
                 raise AccessDenied(f"{principal.actor} has no grant for {action} on {object_type!r}.")
         return principal
 
-    async def _principal(self, parsed: _CallMetadata) -> Principal:
-        bearer = parsed.bearer
+    async def holder(self, bearer: str, session_token: str) -> Principal:
+        """Return the principal of a call with this metadata. Raises the same errors as `principal`."""
         if not bearer:
             raise InvalidToken("there is none; send the metadata `authorization: Bearer TOKEN`")
         if ":" in bearer:
             client_id, client_secret = bearer.split(":", 1)
-            credential = await self.credential(client_id, client_secret, parsed.session_token, sign=native_signature)
+            credential = await self.credential(client_id, client_secret, session_token, sign=native_signature)
             return credential.principal
         token, principal = await self.token_holder(bearer)
         return restrict_to_scopes(principal, intersect_grants(token.scopes, principal.grants))

@@ -15,12 +15,20 @@ from typing import NamedTuple, Protocol
 from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.connection import FlowControl
-from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectAttributes, ObjectVersion, UploadRecord
+from dataplane.contracts.objects import (
+    DeleteItem,
+    DeleteResult,
+    ObjectAttributes,
+    ObjectVersion,
+    UploadRecord,
+    WriteConditions,
+)
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.principals import Principal
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.errors import DomainError
 from dataplane.objects.download import Download
+from dataplane.objects.results import PutResult
 from dataplane.personaldb.shared_group import SharedGroup
 from dataplane.ports import ObjectLister, Slice
 from dataplane.runtime.transfer_memory import TransferMemory
@@ -39,6 +47,8 @@ class NativeCaller(NamedTuple):
     """The `user-agent` header and the forwarding headers that proxies add."""
     request_id: str = ""
     tls_version: str = ""
+    credentials: tuple[str, ...] = ()
+    """The bearer and the session token, with which another region authenticates the reader of a copy's source."""
 
 
 class AccessRequest(NamedTuple):
@@ -68,12 +78,8 @@ class WatchScope(NamedTuple):
     """A function that filters keys to those the caller may currently see, or None if the whole prefix is visible."""
 
 
-class PlannedCopy(NamedTuple):
-    """The source of a copy and the attributes that the new object will have."""
-
-    source_bucket: BucketRecord
-    source: ObjectVersion
-    attributes: ObjectAttributes
+PlannedCopy = Callable[[WriteConditions], Awaitable[PutResult]]
+"""Stores a copy whose source has been opened and authorized."""
 
 
 class AuthorizedCall(Protocol):

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from concurrent.futures import Executor
 from contextlib import aclosing
 from dataclasses import replace
+from functools import partial
 
 from dataplane.checksums import Md5Digest, new_digest
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
@@ -80,39 +81,30 @@ class StoredDataReader:
 
     def body(self, version: ObjectVersion, start: int, stop: int, algorithm: ChecksumAlgorithm | None) -> RereadBody:
         """Return the bytes [start, stop) of a version as a body. `algorithm` selects a checksum in addition to MD5."""
-        return RereadBody(self._get_service, version, start, stop, algorithm=algorithm)
+        return RereadBody(partial(self._get_service.read, version, start, stop), stop - start, algorithm)
 
 
 class RereadBody:
-    """A `dataplane.ports.Body` over data that is already stored. The data is verified as it is read."""
+    """A `dataplane.ports.Body` over data that is already stored. `read` must verify the data."""
 
     def __init__(
         self,
-        get_service: GetService,
-        version: ObjectVersion,
-        start: int,
-        stop: int,
-        *,
+        read: Callable[[], AsyncGenerator[bytes | memoryview, None]],
+        length: int,
         algorithm: ChecksumAlgorithm | None,
     ) -> None:
-        self._get_service = get_service
-        self._version = version
-        self._start = start
-        self._stop = stop
+        self._read = read
+        self.length = length
         self._md5 = Md5Digest()
         self._algorithm = algorithm
         self._checksum = new_digest(algorithm) if algorithm is not None else None
-
-    @property
-    def length(self) -> int:
-        return self._stop - self._start
 
     @property
     def digests(self) -> Sequence[Digest]:
         return [self._md5] if self._checksum is None else [self._md5, self._checksum]
 
     async def pieces(self) -> AsyncIterator[bytes]:
-        async with aclosing(self._get_service.read(self._version, self._start, self._stop)) as pieces:
+        async with aclosing(self._read()) as pieces:
             async for piece in pieces:
                 yield bytes(piece)
 

@@ -7,7 +7,7 @@ modified only by the pipeline and by operations that take their caller or keys f
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from dataplane.contracts.buckets import BucketRecord
@@ -50,6 +50,8 @@ class RequestContext:
     """Whether this is a website request, for which errors are returned as HTML pages."""
     principal: Principal | None = None
     """The authenticated caller, or None for an anonymous request."""
+    native_credentials: tuple[str, ...] = field(default=(), repr=False)
+    """The credentials of a native call, which has no S3 signature."""
     bucket: BucketRecord | None = None
     payload: PayloadAuthentication = UNSIGNED
     deleted: Sequence[tuple[str, str | None]] = ()

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.connection import FlowControl
@@ -177,8 +178,7 @@ class AdmittedCall:
 
     async def plan_copy(self) -> PlannedCopy:
         with translate_errors(self._call):
-            planned = await plan_copy(self._call)
-            return PlannedCopy(planned.source.bucket, planned.source.version, planned.attributes)
+            return partial((await plan_copy(self._call)).store, self._call)
 
     @property
     def shared_group(self) -> SharedGroup:

@@ -28,6 +28,9 @@ def _argument(error: S3Error) -> errors.DomainError:
 _TRANSLATIONS: Final[Mapping[str, Callable[[S3Error], errors.DomainError]]] = {
     "AccessDenied": lambda error: errors.AccessDenied(error.message),
     "NoSuchBucket": lambda error: errors.NoSuchBucket(error.fields.get("BucketName", "")),
+    "NoSuchKey": lambda error: errors.NoSuchKey(error.fields.get("Key", "")),
+    "NoSuchVersion": lambda error: errors.NoSuchVersion(error.fields.get("Key", ""), error.fields.get("VersionId", "")),
+    "PreconditionFailed": lambda error: errors.PreconditionFailed(error.fields.get("Condition", "")),
     "PermanentRedirect": _region,
     "InvalidArgument": _argument,
     "InvalidBucketName": lambda error: errors.InvalidBucketName(

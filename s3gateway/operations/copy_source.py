@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -9,11 +10,13 @@ from typing import Final, NamedTuple
 
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.checksums import ChecksumAlgorithm
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import BrokenLink, MarkerNotAllowed, NotFound
-from dataplane.ports import Portion
+from dataplane.objects.reread import RereadBody
+from dataplane.ports import Body, Portion
 from s3gateway.access_logs.lines import SubrequestKind
-from s3gateway.authorization.bucket_lookup import EXPECTED_SOURCE_OWNER, check_expected_owner
+from s3gateway.authorization.bucket_lookup import EXPECTED_SOURCE_OWNER, check_expected_owner, look_up_bucket
 from s3gateway.authorization.condition_values import ExtraValues
 from s3gateway.authorization.context import CopiedObject
 from s3gateway.authorization.stages import ResourceAccess
@@ -25,6 +28,7 @@ from s3gateway.operations.links import is_link, target_name
 from s3gateway.operations.object_headers import includes_version_id
 from s3gateway.operations.sse import unseal_version
 from s3gateway.operations.subrequest_log import failed_subrequest, log_subrequests, read_subrequest
+from s3gateway.regions.source_transfer import RemoteSource
 from s3gateway.routing.addressing import parse_copy_source
 from s3gateway.shapes.encryption import COPY_SOURCE_CUSTOMER
 
@@ -37,6 +41,11 @@ class CopySource(NamedTuple):
     version: ObjectVersion
     named_version: bool
     """Whether the header named a version. Copying an old version onto its own key counts as a change."""
+    remote: RemoteSource | None = None
+    """The content, if it comes from another region. `version` then has none."""
+
+    def remote_body(self, algorithm: ChecksumAlgorithm | None) -> Body | None:
+        return None if self.remote is None else RereadBody(self.remote.pieces, self.remote.length, algorithm)
 
     def headers(self) -> list[Header]:
         if not includes_version_id(self.version, named=self.named_version):
@@ -45,13 +54,33 @@ class CopySource(NamedTuple):
 
 
 async def open_copy_source(call: Call, wanted: Portion | None = None) -> CopySource:
-    """Open the object named by x-amz-copy-source.
+    """Open the object named by x-amz-copy-source, in any region.
 
     `wanted` is the part that will be copied. Raises the same errors as a GetObject of the source, or
     `PreconditionFailed`.
     """
     _refuse_range(call)
-    sources = [parse_copy_source(text) for text in source_candidates(call.request.header(b"x-amz-copy-source") or "")]
+    relay = call.services.relay
+    if relay is not None and call.settings.region_endpoints:
+        name, _, version_text = _named_sources(call)[0]
+        bucket = call.bucket if name == call.bucket.name else await look_up_bucket(call.directory, name)
+        if bucket.region != call.settings.region and bucket.region not in call.settings.outdated_regions:
+            await call.authorization.load_rules(bucket)
+            response = await relay.send(call.context, bucket.region, time.time())
+            # A slow copy outlives its handler, but not its request.
+            call.flight.task.add_done_callback(lambda _: response.close())
+            remote = RemoteSource(bucket, response)
+            return CopySource(bucket, await remote.version(), version_text is not None, remote)
+    return await open_local_source(call, wanted)
+
+
+def _named_sources(call: Call) -> list[tuple[str, str, str | None]]:
+    return [parse_copy_source(text) for text in source_candidates(call.request.header(b"x-amz-copy-source") or "")]
+
+
+async def open_local_source(call: Call, wanted: Portion | None) -> CopySource:
+    """Do what `open_copy_source` does, but raise PermanentRedirect for a source in another region."""
+    sources = _named_sources(call)
     name, _, version_text = sources[0]
     version_id = None if version_text is None else parse_version_id(version_text)
     bucket = call.bucket if name == call.bucket.name else await call.find_bucket(name)
@@ -187,16 +216,19 @@ def require_conditions(call: Call, version: ObjectVersion, prefix: bytes) -> Non
 
 async def require_tagging(call: Call, source: CopySource) -> None:
     """Require permission to read the source's tags and to set them on the copy, since policies can restrict either."""
-    tags = source.version.tags
-    read_actions = ("s3:GetObjectVersionTagging" if source.named_version else "s3:GetObjectTagging",)
-    known = ExtraValues(source.version.version_id or "null", existing_tags=tags)
-    destination_access = ResourceAccess(
-        OBJECT_WRITE, ("s3:PutObjectTagging",), call.bucket, call.key, ExtraValues(request_tags=tags)
+    await require_readable_tags(call, source)
+    known = ExtraValues(request_tags=source.version.tags)
+    await call.authorization.require(
+        ResourceAccess(OBJECT_WRITE, ("s3:PutObjectTagging",), call.bucket, call.key, known)
     )
+
+
+async def require_readable_tags(call: Call, source: CopySource) -> None:
+    read_actions = ("s3:GetObjectVersionTagging" if source.named_version else "s3:GetObjectTagging",)
+    known = ExtraValues(source.version.version_id or "null", existing_tags=source.version.tags)
     await call.authorization.require(
         ResourceAccess(OBJECT_READ, read_actions, source.bucket, source.version.key, known)
     )
-    await call.authorization.require(destination_access)
 
 
 def source_too_large(limit_bytes: int = MAX_COPY_BYTES) -> S3Error:

@@ -11,10 +11,11 @@ from typing import NamedTuple
 from dataplane.contracts.buckets import DocumentKind, Versioning
 from dataplane.contracts.checksums import ChecksumAlgorithm
 from dataplane.contracts.guards import VersionReservation, WriteGuards
-from dataplane.contracts.objects import ObjectAttributes
+from dataplane.contracts.objects import ObjectAttributes, WriteConditions, WriteKind
 from dataplane.errors import OperationAborted
 from dataplane.metadata.records.version_ids import id_after, new_id
 from dataplane.objects.replaced_versions import change_latest
+from dataplane.objects.results import PutResult
 from s3gateway.body.checksums import parse_algorithm
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.preconditions import write_conditions
@@ -55,6 +56,15 @@ class PlannedCopy(NamedTuple):
     algorithm: ChecksumAlgorithm | None
     """The requested checksum algorithm, which may differ from that of the source."""
 
+    async def store(self, call: Call, guards: WriteConditions) -> PutResult:
+        source, attributes, algorithm = self
+        checksum = source.version.checksum
+        if (body := source.remote_body(algorithm or (None if checksum is None else checksum.algorithm))) is not None:
+            return await call.objects.put(call.bucket, call.key, body, attributes, guards, kind=WriteKind.COPY)
+        return await call.objects.copy(
+            source.bucket, source.version, call.bucket, call.key, attributes, guards, checksum_algorithm=algorithm
+        )
+
 
 async def copy_object(call: Call) -> Response:
     """Copy a version to the request's key and return a CopyObjectResult."""
@@ -85,10 +95,7 @@ async def copy_object(call: Call) -> Response:
         return planned
 
     async def copy(plan: PlannedCopy) -> Response:
-        source, attributes, algorithm = plan
-        result = await call.objects.copy(
-            source.bucket, source.version, call.bucket, call.key, attributes, guards, checksum_algorithm=algorithm
-        )
+        result = await plan.store(call, guards)
         document = copy_document("CopyObjectResult", result.etag, result.last_modified, result.checksum, typed=True)
         return xml_response(document, headers=await reply_headers(result.version_id, result.last_modified))
 
@@ -136,12 +143,16 @@ async def plan_copy(call: Call) -> PlannedCopy:
             "This copy request is illegal because it is trying to copy an object to itself without changing the "
             "object's metadata, storage class, website redirect location or encryption attributes.",
         )
-    if source.version.tags and not replace_tags:
+    if copies_tags(call, source):
         await require_tagging(call, source)
     attributes = _attributes(requested, source, replace_metadata=replace_metadata, replace_tags=replace_tags)
     attributes = await admit_object(call, headers, attributes, size=source.version.size, source=source.version)
     await call.hold_for_copy(source.version)
     return PlannedCopy(source, attributes, algorithm)
+
+
+def copies_tags(call: Call, source: CopySource) -> bool:
+    return bool(source.version.tags) and not _is_replace(call.request.headers, _TAGGING_DIRECTIVE)
 
 
 def _is_replace(headers: Mapping[bytes, bytes], name: bytes) -> bool:

@@ -80,6 +80,8 @@ class Routing(NamedTuple):
     is_website: bool = False
     reads_source: bool = False
     """Whether the request is a copy, of which the receiver only sends the source."""
+    native_credentials: Sequence[str] = ()
+    """The credentials, if that copy is a call of the native API."""
 
 
 class WrappedRequest(NamedTuple):
@@ -101,12 +103,12 @@ def wrap(
             enclosed[name.decode("latin-1")] = value.decode("latin-1")
         else:
             sent[name] = value
-    method = "POST" if routing.reads_source else request.method
     host = quote(request.sent_headers.get(b"host", b""), safe="").encode()
     path = b"%s%s-%s%s" % (PATH_PREFIX, b"website" if routing.is_website else b"s3", host, request.raw_path)
+    # The method is enclosed because a cache may turn HEAD into GET.
     claim = (request.method, request.client_host, request.scheme, origin, routing, enclosed)
-    sent[RELAY_HEADER] = keys.seal(claim, _subject(method, request.raw_path, request.raw_query, sent), now_seconds)
-    return WrappedRequest(method, with_query(path, request), sent)
+    sent[RELAY_HEADER] = keys.seal(claim, _subject(request.raw_path, request.raw_query, sent), now_seconds)
+    return WrappedRequest(request.method, with_query(path, request), sent)
 
 
 def with_query(path: bytes, request: S3Request) -> bytes:
@@ -116,7 +118,7 @@ def with_query(path: bytes, request: S3Request) -> bytes:
 def unwrap(keys: RegionKeys, request: S3Request, now_seconds: float) -> Routing:
     """Turn a wrapped request into the client's. Raises ServiceUnavailable unless a node has wrapped it."""
     path = b"/" + request.raw_path.removeprefix(PATH_PREFIX).partition(b"/")[2]
-    subject = _subject(request.method, path, request.raw_query, request.headers)
+    subject = _subject(path, request.raw_query, request.headers)
     try:
         method, peer, scheme, origin, routing, enclosed = keys.open(request.headers[RELAY_HEADER], subject, now_seconds)
     except UntrustedClaimError as error:
@@ -130,5 +132,5 @@ def unwrap(keys: RegionKeys, request: S3Request, now_seconds: float) -> Routing:
     return Routing(*routing)
 
 
-def _subject(method: str, path: bytes, query: bytes, headers: Mapping[bytes, bytes]) -> tuple[bytes, ...]:
-    return b"request", method.encode(), path, query, headers.get(b"authorization", b""), headers.get(COPY_SOURCE, b"")
+def _subject(path: bytes, query: bytes, headers: Mapping[bytes, bytes]) -> tuple[bytes, ...]:
+    return b"request", path, query, headers.get(b"authorization", b""), headers.get(COPY_SOURCE, b"")

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
+from dataplane.contracts.principals import Principal
 from s3gateway.http.client_address import audited_address, origin_of
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
@@ -21,6 +22,8 @@ class RegionReceiver:
     keys: RegionKeys
     outdated_keys: RelayKeys
     """The keys of nodes of 0.4.0. There are none without a cluster secret."""
+    native_caller: Callable[[str, str], Awaitable[Principal]]
+    """Authenticates a native call by its bearer and its session token."""
     certificate_chain: Callable[[], str] = str
     """Returns the node's TLS certificates in PEM format, or "" if it has none."""
 

@@ -28,7 +28,7 @@ from s3gateway.regions.forwarded_requests import (
     with_query,
     wrap,
 )
-from s3gateway.regions.links import SILENT, RegionLink, RegionLinks, unreachable
+from s3gateway.regions.links import PIECE_BYTES, SILENT, RegionLink, RegionLinks, unreachable
 from s3gateway.regions.relay_header import RelayKeys
 from s3gateway.settings import GatewaySettings
 
@@ -69,7 +69,7 @@ class RemoteResponse:
         """Return the next piece, or b"" at the end. Raises `aiohttp.ClientError`."""
         content = self.head.content
         with self._link.watched(self.head.close):
-            piece = await (content.readany() if max_bytes is None else content.read(max_bytes))
+            piece = await (content.readany() if max_bytes is None else content.read(min(max_bytes, PIECE_BYTES)))
         self._link.heard()
         return piece
 
@@ -135,7 +135,8 @@ class RegionRelay:
     ) -> RemoteResponse:
         """Send the client's request. Without `body`, ask only for the source of its copy. Raises ServiceUnavailable."""
         request = context.request
-        routing = Routing(context.bucket_name if context.virtual_host else "", context.for_browser, body is None)
+        host_bucket = context.bucket_name if context.virtual_host else ""
+        routing = Routing(host_bucket, context.for_browser, body is None, context.native_credentials)
         wrapped = self._wrap(request, routing, region, now_seconds)
 
         async def attempt(link: RegionLink) -> RemoteResponse:

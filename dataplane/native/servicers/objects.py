@@ -12,14 +12,13 @@ from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectVersion
 from dataplane.errors import DomainError, EntityTooLarge, InvalidArgument, PreconditionFailed
 from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator
-from dataplane.native.authorizer import AccessRequest, AuthorizedCall, Authorizer, PlannedCopy
+from dataplane.native.authorizer import AccessRequest, AuthorizedCall, Authorizer
 from dataplane.native.changes import change_number
 from dataplane.native.message_body import MessageBody, flow_control_of, read_first_message
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.native.v1 import objects_pb2_grpc
 from dataplane.native.zero_copy import ZERO_COPY_MIN_BYTES, zero_copy_message
 from dataplane.objects.replaced_versions import change_latest
-from dataplane.objects.results import PutResult
 from dataplane.objects.store import ObjectStore
 from dataplane.runtime.fairness.loop_turns import takes_turns
 
@@ -70,12 +69,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         headers = values.headers_of_copy(request) | values.headers_of_conditions(guards)
         access = AccessRequest(caller, "CopyObject", request.bucket, request.key, headers=headers)
         async with self._authorizer.admit(access) as admitted:
-
-            async def copy(plan: PlannedCopy) -> PutResult:
-                source_bucket, source, attributes = plan
-                return await self._objects.copy(source_bucket, source, admitted.bucket, request.key, attributes, guards)
-
-            result = await change_latest(await admitted.plan_copy(), copy, admitted.plan_copy)
+            result = await change_latest(await admitted.plan_copy(), lambda store: store(guards), admitted.plan_copy)
             return values.put_message(result, await change_number(admitted))
 
     async def DeleteObject(self, request: messages.DeleteObjectRequest, context: Any) -> messages.DeleteObjectResponse:

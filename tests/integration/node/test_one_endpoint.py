@@ -6,6 +6,7 @@ Each has its own cluster secret, domains and certificate authority.
 from __future__ import annotations
 
 import http.client
+import json
 import os
 import signal
 import ssl
@@ -22,6 +23,7 @@ import pytest
 import urllib3
 from botocore.exceptions import ClientError
 
+from anvil.client import Client, NotFound, PermissionDenied
 from tests.integration.node.test_regions import Region, two_regions
 from tests.support.identities import allow, document
 from tests.support.postgres import Cluster
@@ -62,10 +64,16 @@ class Pair:
             reply = connection.getresponse()
             return reply.status, reply.read()
 
-    def signed(self, method: str, path: str, body: bytes, host: str) -> int:
+    def native(self, *scopes: str) -> Client:
+        key = self.europe.key
+        return Client(
+            self.europe.url, key["AccessKeyId"], key["SecretAccessKey"], scopes=scopes, ca_file=self.authorities
+        )
+
+    def signed(self, method: str, path: str, body: bytes, host: str, headers: Mapping[str, str] | None = None) -> int:
         key = self.europe.key
         request = signed(
-            method, path, body, access_key=key["AccessKeyId"], secret_key=key["SecretAccessKey"], host=host
+            method, path, body, headers, access_key=key["AccessKeyId"], secret_key=key["SecretAccessKey"], host=host
         )
         return self.request(method, path, {name.decode(): value for name, value in request.headers.items()}, body)[0]
 
@@ -104,7 +112,7 @@ def bucket(pair: Pair) -> str:
 
 
 def publish(pair: Pair, bucket: str, **statement: Any) -> None:
-    policy = document(allow("s3:GetObject", Principal="*", Resource=f"arn:aws:s3:::{bucket}/*", **statement))
+    policy = document(allow("s3:GetObject", Principal="*", resource=f"arn:aws:s3:::{bucket}/*", **statement))
     pair.europe.s3.put_bucket_policy(Bucket=bucket, Policy=policy)
 
 
@@ -155,6 +163,111 @@ def test_policies_see_the_client_and_not_the_region(pair: Pair, bucket: str) -> 
     assert pair.request("GET", path) == (200, b"content")
     assert pair.request("GET", path, tls=False)[0] == 403
     assert pair.request("GET", path, {"X-Forwarded-Proto": "https"}, tls=False)[0] == 403
+
+
+def test_a_copy_brings_the_attributes_and_versions_of_its_source(pair: Pair, bucket: str) -> None:
+    s3, body, copy = pair.europe.s3, os.urandom(3 << 20), {"Bucket": "in-europe", "Key": bucket}
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    source = {"Bucket": bucket, "Key": "ü +&"}
+    described = {"Metadata": {"who": "me"}, "ContentType": "a/b", "CacheControl": "no-store"}
+    first = s3.put_object(**source, Body=body, Tagging="a=b", ChecksumAlgorithm="SHA256", **described)
+    s3.put_object(**source, Body=b"")
+
+    result = s3.copy_object(**copy, CopySource={**source, "VersionId": first["VersionId"]})
+    assert result["CopySourceVersionId"] == first["VersionId"]
+    found = s3.get_object(**copy, ChecksumMode="ENABLED")
+    assert found["Body"].read() == body
+    assert found.items() >= {**described, "ETag": first["ETag"], "ChecksumSHA256": first["ChecksumSHA256"]}.items()
+    assert s3.get_object_tagging(**copy)["TagSet"] == [{"Key": "a", "Value": "b"}]
+
+    s3.copy_object(Bucket=bucket, Key="back", CopySource=copy, MetadataDirective="REPLACE", Metadata={"new": "1"})
+    found = pair.america.s3.get_object(Bucket=bucket, Key="back")
+    assert (found["Body"].read(), found["Metadata"]) == (body, {"new": "1"})
+
+    s3.copy_object(**copy, CopySource=source)
+    assert s3.head_object(**copy)["ContentLength"] == 0
+    with pytest.raises(ClientError, match="PreconditionFailed"):
+        s3.copy_object(**copy, CopySource=source, CopySourceIfMatch=first["ETag"])
+    with pytest.raises(ClientError, match="PreconditionFailed"):
+        s3.copy_object(**copy, CopySource=source, IfNoneMatch="*")
+    s3.delete_object(**source)
+    with pytest.raises(ClientError, match="NoSuchKey"):
+        s3.copy_object(**copy, CopySource=source)
+
+
+def test_parts_are_copied_from_ranges(pair: Pair, bucket: str) -> None:
+    s3, body, copy = pair.europe.s3, os.urandom(6 << 20), {"Bucket": "in-europe", "Key": bucket}
+    s3.put_object(Bucket=bucket, Key="large", Body=body)
+    upload = {**copy, "UploadId": s3.create_multipart_upload(**copy, ChecksumAlgorithm="CRC32")["UploadId"]}
+    parts = []
+    for number, (key, wanted) in enumerate((("large", f"bytes=7-{len(body) - 2}"), ("k", "bytes=1-3")), 1):
+        part = s3.upload_part_copy(**upload, PartNumber=number, CopySource=f"{bucket}/{key}", CopySourceRange=wanted)
+        parts.append(
+            {"PartNumber": number, **{name: part["CopyPartResult"][name] for name in ("ETag", "ChecksumCRC32")}}
+        )
+    with pytest.raises(ClientError, match="Invalid"):
+        s3.upload_part_copy(**upload, PartNumber=3, CopySource=f"{bucket}/k", CopySourceRange="bytes=0-7")
+    s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+    assert s3.get_object(**copy)["Body"].read() == body[7:-1] + b"ont"
+
+
+def test_an_encrypted_source_needs_its_key(pair: Pair, bucket: str) -> None:
+    s3, body, copy = pair.europe.s3, os.urandom(1 << 20), {"Bucket": "in-europe", "Key": bucket}
+    old, new = ({"SSECustomerAlgorithm": "AES256", "SSECustomerKey": letter * 32} for letter in "ab")
+    s3.put_object(Bucket=bucket, Key="customer", Body=body, **old)
+    with pytest.raises(ClientError, match="InvalidRequest"):
+        s3.copy_object(**copy, CopySource=f"{bucket}/customer")
+    with pytest.raises(ClientError, match="correct secret key"):
+        s3.copy_object(**copy, CopySource=f"{bucket}/customer", **{f"CopySource{name}": new[name] for name in new})
+    s3.copy_object(**copy, CopySource=f"{bucket}/customer", **{f"CopySource{name}": old[name] for name in old}, **new)
+    assert s3.get_object(**copy, **new)["Body"].read() == body
+
+    s3.put_object(Bucket=bucket, Key="named", Body=body, ServerSideEncryption="aws:kms")
+    s3.copy_object(**copy, CopySource=f"{bucket}/named", ServerSideEncryption="aws:kms")
+    found = s3.get_object(**copy)
+    assert (found["Body"].read(), found["ServerSideEncryption"]) == (body, "aws:kms")
+
+
+def test_a_copy_needs_the_callers_rights_to_its_source(pair: Pair, bucket: str) -> None:
+    node, resource = pair.europe.node, f"arn:aws:s3:::{bucket}/*"
+    app = ("--tenant-name", "other", "--app-name", "all")
+    node.command("tenants_create", "--name", "other")
+    keys = json.loads(node.command("apps_create", *app, "--format", "json").stdout)
+    node.command("policies_grant", *app, "--action", "*", "--resource", "*")
+    other, s3 = Region(node, "europe", keys).s3, pair.europe.s3
+    other.create_bucket(Bucket="of-other")
+    copy = {"Bucket": "of-other", "Key": "copy", "CopySource": f"{bucket}/k"}
+    with pytest.raises(ClientError, match="AccessDenied"):
+        other.copy_object(**copy)
+    shared = allow("s3:GetObject", resource=resource, Principal={"AWS": "arn:aws:iam::other:root"})
+    s3.put_bucket_policy(Bucket=bucket, Policy=document(shared))
+    other.copy_object(**copy)
+    with pytest.raises(ClientError, match="AccessDenied"):
+        other.copy_object(**copy, ExpectedSourceBucketOwner="other")
+    s3.put_object_tagging(Bucket=bucket, Key="k", Tagging={"TagSet": [{"Key": "secret", "Value": "yes"}]})
+    with pytest.raises(ClientError, match="AccessDenied"):
+        other.copy_object(**copy)
+    other.copy_object(**copy, TaggingDirective="REPLACE")
+
+    condition = {"StringEquals": {"s3:ExistingObjectTag/secret": "yes"}, "NotIpAddress": {"aws:SourceIp": CLIENT}}
+    denied = allow("s3:GetObject", resource=resource, Principal="*", Effect="Deny", Condition=condition)
+    s3.put_bucket_policy(Bucket=bucket, Policy=document(denied))
+    with pytest.raises(ClientError, match="AccessDenied"):
+        s3.copy_object(Bucket="in-europe", Key=bucket, CopySource=f"{bucket}/k")
+    assert (
+        pair.signed("PUT", f"/{bucket}", b"", "in-europe.s3.europe.test", {"x-amz-copy-source": f"{bucket}/k"}) == 200
+    )
+
+
+def test_the_native_api_copies_between_regions(pair: Pair, bucket: str) -> None:
+    with pair.native() as client, pair.native("object:write|in-europe/*") as writer:
+        near = client.bucket("in-europe")
+        near.copy("k", bucket, source_bucket=bucket)
+        assert near.get(bucket).read() == b"content"
+        with pytest.raises(NotFound):
+            near.copy("none", bucket, source_bucket=bucket)
+        with pytest.raises(PermissionDenied):
+            writer.bucket("in-europe").copy("k", bucket, source_bucket=bucket)
 
 
 def test_a_frozen_region_is_named_and_does_not_hold_up_the_other(pair: Pair, bucket: str) -> None:

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, aclosing, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from aiohttp import web
@@ -40,7 +41,7 @@ async def gateway_to(
 ) -> AsyncIterator[S3Gateway]:
     """Whose bucket `abroad` is in a region with nodes at these ports."""
     settings = GatewaySettings(region_endpoints={REGION: [f"{scheme}://127.0.0.1:{port}" for port in ports]}, **others)
-    receiver = RegionReceiver(settings, KEYS, RelayKeys.of())
+    receiver = RegionReceiver(settings, KEYS, RelayKeys.of(), AsyncMock())
     async with aclosing(RegionRelay(settings, KEYS)) as relay:
         yield gateway_over(Fixture().directory, None, settings, relay=relay, receiver=receiver, traffic=traffic)
 

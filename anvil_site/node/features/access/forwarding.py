@@ -9,6 +9,9 @@ from typing import NamedTuple
 from anvil_site.configuration.options import Options
 from anvil_site.node.engine import Engine
 from anvil_site.tls.reloading import CertificateReloader
+from dataplane.native.authentication import CallAuthenticator
+from dataplane.ports import Directory
+from dataplane.runtime.clock import SYSTEM_CLOCK
 from s3gateway.regions.forwarded_requests import RegionKeys
 from s3gateway.regions.receiver import RegionReceiver
 from s3gateway.regions.relay import RegionRelay
@@ -25,12 +28,14 @@ class Forwarding(NamedTuple):
 
 @asynccontextmanager
 async def open_forwarding(
-    options: Options, settings: GatewaySettings, engine: Engine, certificate: CertificateReloader | None
+    options: Options, settings: GatewaySettings, engine: Engine, directory: Directory, tls: CertificateReloader | None
 ) -> AsyncIterator[Forwarding]:
     keys, outdated_keys = RegionKeys(*options.secret_keys), RelayKeys.of(*engine.secrets.accepted)
     engine.secrets.subscribe(outdated_keys.replace)
+    assert options.jwt_secret is not None  # The secret is either configured or generated.
+    callers = CallAuthenticator(directory, options.jwt_secret, SYSTEM_CLOCK)
     receiver = RegionReceiver(
-        settings, keys, outdated_keys, lambda: "" if certificate is None else certificate.current.pair.chain
+        settings, keys, outdated_keys, callers.holder, lambda: "" if tls is None else tls.current.pair.chain
     )
     if options.cross_region == "redirect":
         yield Forwarding(settings, receiver, None)
