@@ -10,7 +10,8 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Callable
-from typing import Any
+from functools import partial
+from typing import Any, Protocol
 
 import grpc
 import grpc.aio
@@ -20,15 +21,18 @@ from anvil_http.errors import ClientGone
 from anvil_http.grpc.calls import (
     RESPONSE_HEADERS,
     DirectCall,
+    GrpcMethod,
     ServicerRegistry,
     cached_method,
     end_call,
     resolve_method,
 )
 from anvil_http.grpc.messages import PartialMessageBudget, RequestMessages
+from anvil_http.grpc.region_channels import Channel
 from anvil_http.http2 import grpc_wire
 from anvil_http.http2.streams import Http2Stream
 from anvil_http.limits import ListenerLimits
+from dataplane.errors import WrongRegion
 
 logger = logging.getLogger("anvil_http.grpc.bridge")
 
@@ -60,19 +64,34 @@ _OBJECT_METHODS = frozenset(
 )
 
 
+class OtherRegions(Protocol):
+    """Passes calls between this region and the others. Its methods raise `GrpcStatusError`."""
+
+    def reaches(self, region: str) -> bool: ...
+
+    def forwarded_metadata(self, stream: Http2Stream) -> grpc_wire.Metadata | None:
+        """Return the client's own metadata if another region has forwarded the call."""
+
+    async def forward(
+        self, stream: Http2Stream, region: str, start: Callable[[Channel, grpc_wire.Metadata], ProxiedCall]
+    ) -> None:
+        """Run the call that `start` returns for a channel to the region."""
+
+
 class GrpcBridge:
     """The `StreamHandler` that serves gRPC calls."""
 
     def __init__(self, channel: grpc.aio.Channel, servicers: ServicerRegistry, limits: ListenerLimits) -> None:
         self.may_acknowledge: Callable[[], bool] | None = None
         """An optional condition that must hold after a write for its call to succeed."""
+        self.regions: OtherRegions | None = None
         self._channel = channel
         self._servicers = servicers
         self._limits = limits
-        self._calls: set[_ProxiedCall | DirectCall] = set()
+        self._calls: set[ProxiedCall | DirectCall] = set()
         """The in-flight calls, excluding watches and `_OBJECT_METHODS`."""
-        self._object_calls: set[_ProxiedCall | DirectCall] = set()
-        self._watches: set[_ProxiedCall | DirectCall] = set()
+        self._object_calls: set[ProxiedCall | DirectCall] = set()
+        self._watches: set[ProxiedCall | DirectCall] = set()
         self._partial = PartialMessageBudget(limits.grpc_partial_bytes)
 
     def wants(self, stream: Http2Stream) -> bool:
@@ -96,13 +115,13 @@ class GrpcBridge:
                 raise grpc_wire.GrpcStatusError(
                     grpc_wire.RESOURCE_EXHAUSTED, f"{limit} calls are in flight; try again later"
                 )
-            if method is None:
-                call = await self._call(stream)
-            else:
-                call = DirectCall(stream, method, self._limits, self._partial, self.may_acknowledge)
+            call = await self._call(stream) if method is None else self._direct_call(stream, method)
             calls.add(call)
             try:
                 await call.run()
+            except WrongRegion as elsewhere:
+                assert isinstance(call, DirectCall)
+                await self._forward(stream, call, elsewhere.region)
             finally:
                 calls.discard(call)
         except grpc_wire.GrpcStatusError as refusal:
@@ -115,11 +134,25 @@ class GrpcBridge:
             with contextlib.suppress(ClientGone):
                 await end_call(stream, grpc_wire.status_trailers(grpc_wire.INTERNAL, "internal error"))
 
-    async def _call(self, stream: Http2Stream) -> _ProxiedCall | DirectCall:
+    async def _call(self, stream: Http2Stream) -> ProxiedCall | DirectCall:
         handler = await self._servicers.find(stream.head.raw_path.decode("latin-1"))
         if handler is None:
-            return _ProxiedCall(stream, self._channel, self._limits, self._partial)
-        return DirectCall(stream, resolve_method(stream, handler), self._limits, self._partial, self.may_acknowledge)
+            headers = stream.head.all_headers
+            metadata = grpc_wire.call_metadata(headers, stream.client_address, stream.scheme, stream.tls_version)
+            return ProxiedCall(stream, RequestMessages(stream, self._limits, self._partial), self._channel, metadata)
+        forwarded = None if self.regions is None else self.regions.forwarded_metadata(stream)
+        return self._direct_call(stream, resolve_method(stream, handler, forwarded))
+
+    def _direct_call(self, stream: Http2Stream, method: GrpcMethod) -> DirectCall:
+        reaches = None if self.regions is None else self.regions.reaches
+        return DirectCall(
+            stream, method, self._limits, self._partial, may_acknowledge=self.may_acknowledge, reaches=reaches
+        )
+
+    async def _forward(self, stream: Http2Stream, call: DirectCall, region: str) -> None:
+        assert self.regions is not None, "only a call that can be forwarded raises WrongRegion"
+        with contextlib.closing(call.rewind()) as messages:
+            await call.cancellable(self.regions.forward(stream, region, partial(ProxiedCall, stream, messages)))
 
     def end_watches(self) -> None:
         """End all watches with UNAVAILABLE, so that their clients reconnect to another node."""
@@ -127,28 +160,23 @@ class GrpcBridge:
             call.refuse(grpc_wire.GrpcStatusError(grpc_wire.UNAVAILABLE, "the node is draining"))
 
 
-class _ProxiedCall:
-    """A call proxied to grpcio's server.
+class ProxiedCall:
+    """A call proxied to grpcio's server or to another region.
 
     One task forwards requests and another forwards responses; the first to detect the end cancels the other.
     """
 
     def __init__(
-        self, stream: Http2Stream, channel: grpc.aio.Channel, limits: ListenerLimits, partial: PartialMessageBudget
+        self, stream: Http2Stream, messages: RequestMessages, channel: Channel, metadata: grpc_wire.Metadata
     ) -> None:
+        self.on_reply: Callable[[], None] = lambda: None
         self._stream = stream
-        self._limits = limits
-        self._partial = partial
+        self._messages = messages
         self._refusal: grpc_wire.GrpcStatusError | None = None
         head = stream.head
         identity: Any = None
         method: Any = channel.stream_stream(head.raw_path.decode("latin-1"), identity, identity)
-        self._call: Any = method(
-            metadata=grpc_wire.call_metadata(
-                head.all_headers, stream.client_address, stream.scheme, stream.tls_version
-            ),
-            timeout=grpc_wire.find_timeout(head.headers),
-        )
+        self._call: Any = method(metadata=metadata, timeout=grpc_wire.find_timeout(head.headers))
 
     async def run(self) -> None:
         requests = asyncio.ensure_future(self._forward_requests())
@@ -169,7 +197,7 @@ class _ProxiedCall:
         stream, call = self._stream, self._call
         try:
             await call.wait_for_connection()
-            with contextlib.closing(RequestMessages(stream, self._limits, self._partial)) as messages:
+            with contextlib.closing(self._messages) as messages:
                 if stream.head.raw_path.startswith(_HEALTH_SERVICE):
                     await self._forward(await messages.single())
                 while (message := await messages.next()) is not None:
@@ -208,6 +236,7 @@ class _ProxiedCall:
             if not call.done():
                 stream.send_head([*RESPONSE_HEADERS, *grpc_wire.encode_metadata(initial)])
             while (message := await call.read()) is not _END_OF_REPLIES:
+                self.on_reply()
                 await stream.write(grpc_wire.frame_message(message))
             code, details, trailing = await call.code(), await call.details(), await call.trailing_metadata()
         except grpc.aio.AioRpcError as error:

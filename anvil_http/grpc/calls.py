@@ -27,6 +27,7 @@ from anvil_http.http2.request_head import REQUEST_ID, RequestHead
 from anvil_http.http2.streams import COPY_THRESHOLD_BYTES, Http2Stream
 from anvil_http.limits import ListenerLimits
 from dataplane.contracts.connection import FlowControl
+from dataplane.errors import WrongRegion
 from dataplane.native.zero_copy import ZeroCopyMessage, accepts_buffers
 
 logger = logging.getLogger("anvil_http.grpc.calls")
@@ -95,6 +96,7 @@ class DirectCallContext:
     def __init__(self, call: DirectCall, metadata: Sequence[tuple[str, str | bytes]], kept: dict[str, Any]) -> None:
         self._call = call
         self.write = call.send
+        self.can_forward = call.can_forward
         self.flow_control = call.flow_control
         self._metadata = metadata
         self.kept = kept
@@ -148,6 +150,7 @@ class _RequestIterator:
         self._messages = messages
         self._decode = decode
         self._call = call
+        self._is_first = True
 
     def __aiter__(self) -> _RequestIterator:
         return self
@@ -161,6 +164,8 @@ class _RequestIterator:
             raise asyncio.CancelledError from None
         if message is None:
             raise StopAsyncIteration
+        self._call.first_message = message if self._is_first else None
+        self._is_first = False
         return message if self._decode is None else self._decode(message)
 
 
@@ -186,9 +191,12 @@ def cached_method(head: RequestHead) -> GrpcMethod | None:
     return head.kept.get(_METHOD)
 
 
-def resolve_method(stream: Http2Stream, handler: Any) -> GrpcMethod:
+def resolve_method(stream: Http2Stream, handler: Any, forwarded: grpc_wire.Metadata | None) -> GrpcMethod:
+    """`forwarded` is the client's metadata, if the call comes through another region."""
     head = stream.head
-    metadata = tuple(grpc_wire.call_metadata(head.headers, stream.client_address, stream.scheme, stream.tls_version))
+    metadata = tuple(
+        forwarded or grpc_wire.call_metadata(head.headers, stream.client_address, stream.scheme, stream.tls_version)
+    )
     method = head.kept[_METHOD] = GrpcMethod(
         behavior=handler.unary_unary or handler.unary_stream or handler.stream_unary or handler.stream_stream,
         decode=handler.request_deserializer,
@@ -212,9 +220,17 @@ class DirectCall:
         method: GrpcMethod,
         limits: ListenerLimits,
         partial: PartialMessageBudget,
-        may_acknowledge: Callable[[], bool] | None = None,
+        *,
+        may_acknowledge: Callable[[], bool] | None,
+        reaches: Callable[[str], bool] | None,
     ) -> None:
-        """Prepare the call. If `may_acknowledge` returns False after a write, the call fails with UNAVAILABLE."""
+        """Prepare the call. If `may_acknowledge` returns False after a write, the call fails with UNAVAILABLE.
+
+        `run` raises `WrongRegion` for a region that `reaches` accepts. The caller must then forward the call.
+        """
+        self._reaches = reaches
+        self.first_message: grpc_wire.Message | None = None
+        """The first request message, until the servicer has read another."""
         self._may_acknowledge = may_acknowledge
         self._stream = stream
         self.flow_control: FlowControl = stream
@@ -230,14 +246,18 @@ class DirectCall:
             metadata = (*metadata, (_REQUEST_ID, request_id.decode()))
         self._metadata = metadata
 
-    async def run(self) -> None:
+    def run(self) -> Awaitable[None]:
+        return self.cancellable(self._respond())
+
+    async def cancellable(self, work: Awaitable[None]) -> None:
+        """Await `work` until the call's deadline, its refusal or the loss of its client."""
         self._stream.on_lost = self._cancel
         try:
             if self._method.timeout_seconds is None:
-                await self._respond()
+                await work
             else:
                 async with asyncio.timeout(self._method.timeout_seconds):
-                    await self._respond()
+                    await work
         except TimeoutError:
             raise grpc_wire.GrpcStatusError(grpc_wire.DEADLINE_EXCEEDED, "Deadline Exceeded") from None
         except asyncio.CancelledError:
@@ -249,6 +269,18 @@ class DirectCall:
                 raise
         finally:
             self._stream.on_lost = None
+
+    def can_forward(self, region: str) -> bool:
+        """Return whether the call can begin again in another region."""
+        is_at_start = self.first_message is not None and not self._stream.response_started
+        return is_at_start and self._reaches is not None and self._reaches(region)
+
+    def rewind(self) -> RequestMessages:
+        """Return all request messages of a call that `can_forward` has accepted."""
+        assert self.first_message is not None
+        self._messages.unread(self.first_message)
+        self.first_message = None
+        return self._messages
 
     def _cancel(self) -> None:
         """Cancel the call's task, unless that task ended the stream itself and is about to finish."""
@@ -294,7 +326,7 @@ class DirectCall:
                 await self._send_all(replies)
         except grpc.aio.AbortError:
             pass
-        except (ClientGone, grpc_wire.GrpcStatusError):
+        except (ClientGone, grpc_wire.GrpcStatusError, WrongRegion):
             raise
         except Exception as error:
             logger.exception("A gRPC method failed", extra={"method": stream.head.raw_path.decode("latin-1")})
@@ -319,6 +351,7 @@ class DirectCall:
     async def _request(self) -> Any:
         """Read and decode the request of a method that takes a single message."""
         message, decode = await self._messages.single(), self._method.decode
+        self.first_message = message
         return message if decode is None else decode(message)
 
     async def _send_all(self, replies: AsyncGenerator[Any, None]) -> None:

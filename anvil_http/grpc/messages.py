@@ -78,6 +78,10 @@ class RequestMessages:
         message = self._ready.pop()
         return message if self._in_pieces else grpc_wire.join_message(message)
 
+    def unread(self, message: grpc_wire.Message) -> None:
+        """Have `next` return a message again."""
+        self._ready.append(message)
+
     async def single(self) -> grpc_wire.Message:
         """Return the request of a method that takes exactly one message, once the client has ended its stream."""
         message = await self.next()

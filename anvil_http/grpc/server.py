@@ -20,13 +20,13 @@ from grpc_reflection.v1alpha import reflection
 
 from anvil_http.grpc.bridge import GrpcBridge
 from anvil_http.grpc.calls import ServicerRegistry
+from anvil_http.grpc.region_channels import channel_options, message_options
 from anvil_http.limits import ListenerLimits
 
 logger = logging.getLogger("anvil_http.grpc.server")
 
 UNIX_PATH_BYTES = 107
 """The kernel's limit on the path of a unix socket."""
-_OVERHEAD_BYTES = 64
 WATCH_GRACE_SECONDS = 0.25
 
 
@@ -106,11 +106,10 @@ async def start_grpc(
             f"the path of the gRPC socket, {socket_path}, has {len(bytes(socket_path))} bytes; the kernel allows "
             f"{UNIX_PATH_BYTES}: choose a shorter directory"
         )
-    max_bytes = limits.grpc_message_bytes + _OVERHEAD_BYTES
-    sizes = [("grpc.max_receive_message_length", max_bytes), ("grpc.max_send_message_length", max_bytes)]
-    heads = [("grpc.max_metadata_size", limits.header_bytes), ("grpc.absolute_max_metadata_size", limits.header_bytes)]
     logging.getLogger(cygrpc.__name__).addFilter(_is_worth_logging)
-    server = grpc.aio.server(interceptors=list(interceptors), options=[*sizes, *heads, ("grpc.so_reuseport", 0)])
+    server = grpc.aio.server(
+        interceptors=list(interceptors), options=[*message_options(limits), ("grpc.so_reuseport", 0)]
+    )
     health = HealthServicer()
     health_pb2_grpc.add_HealthServicer_to_server(health, server)
     servicers = ServicerRegistry(interceptors)
@@ -120,16 +119,7 @@ async def start_grpc(
     reflection.enable_server_reflection([*names, HEALTH_NAME, reflection.SERVICE_NAME], server)
     _listen(server, socket_path)
     await server.start()
-    channel = grpc.aio.insecure_channel(
-        f"unix:{socket_path}",
-        options=[
-            *sizes,
-            *heads,
-            ("grpc.enable_retries", 0),
-            ("grpc.enable_http_proxy", 0),
-            ("grpc.use_local_subchannel_pool", 1),
-        ],
-    )
+    channel = grpc.aio.insecure_channel(f"unix:{socket_path}", options=channel_options(limits))
     running = GrpcServer(server, channel, health, [*names, HEALTH_NAME], GrpcBridge(channel, servicers, limits))
     await running.set_serving(True)
     return running

@@ -27,6 +27,7 @@ from anvil_durability.databases.migration_state import expected_migrations
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from anvil_durability.node_state.primary_store import inherited_primary
 from anvil_durability.server_keys.usage_limit import KeyUseReporter
+from anvil_http.grpc.region_channels import RegionChannels
 from anvil_http.grpc.server import GrpcServer, start_grpc
 from anvil_http.limits import ListenerLimits, limits_for, transfers_for
 from anvil_http.multiplexer import mux_protocol
@@ -51,6 +52,7 @@ from anvil_site.node.engine import Engine, member_standby_url, open_engine
 from anvil_site.node.features.access.accounts import build_accounts
 from anvil_site.node.features.access.console_store import store_access
 from anvil_site.node.features.access.forwarding import Forwarding, open_forwarding
+from anvil_site.node.features.access.native_forwarding import NativeForwarding
 from anvil_site.node.features.buckets.notifications import WebhookRegistry
 from anvil_site.node.features.buckets.standbys import StandbyEndpoint
 from anvil_site.node.features.buckets.watches import open_watches
@@ -99,7 +101,7 @@ from dataplane.native.interceptors import native_interceptors
 from dataplane.native.interceptors.request_id import request_id as native_request_id
 from dataplane.native.services import import_optional_services, native_services
 from dataplane.objects.long_reads import CHECKS_PER_GRACE_PERIOD
-from dataplane.objects.store import ObjectStore, writable
+from dataplane.objects.store import writable
 from dataplane.personaldb.groups import PersonalDbStore
 from dataplane.personaldb.groups import installed as personaldb_is_installed
 from dataplane.runtime.clock import SYSTEM_CLOCK
@@ -177,9 +179,9 @@ async def serve(
                 Path(node.socket_dir) / f"{arguments.name}.grpc",
                 relations=relations,
                 gateway=gateway,
-                objects=writable(engine.objects),
+                forwarding=forwarding,
+                engine=engine,
                 watches=watches,
-                leases=UserLeases(engine.metadata.pool),
             )
         )
         grpc.bridge.may_acknowledge = _acknowledgement_check(node)
@@ -489,9 +491,9 @@ async def _open_grpc(
     *,
     relations: DjangoRelations,
     gateway: S3Gateway,
-    objects: ObjectStore,
+    forwarding: Forwarding,
+    engine: Engine,
     watches: WatchManager,
-    leases: UserLeases,
 ) -> AsyncIterator[GrpcServer]:
     """Run the gRPC server of the native API.
 
@@ -505,15 +507,18 @@ async def _open_grpc(
         SYSTEM_CLOCK,
         relations,
         authorizer=gateway.authorizer,
-        objects=objects,
+        objects=writable(engine.objects),
         watches=watches,
-        leases=leases,
+        leases=UserLeases(engine.metadata.pool),
     )
     server = await start_grpc(socket_path, services, native_interceptors(), limits)
+    channels = RegionChannels(limits)
+    server.bridge.regions = NativeForwarding(forwarding.receiver, forwarding.relay, channels)
     try:
         yield server
     finally:
         await server.stop(grace_seconds=1.0)
+        await channels.aclose()
 
 
 def _readiness(

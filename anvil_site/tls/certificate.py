@@ -56,16 +56,23 @@ def load_certificate(pair: KeyPair) -> ServerCertificate:
     """Return the certificate, or raise `TlsFileError` if the pair cannot be served."""
     from cryptography import x509  # noqa: PLC0415 - only a node with TLS needs it
 
-    names: list[str] = []
     try:
-        leaf = x509.load_pem_x509_certificates(pair.chain.encode())[0]
-        for extension in leaf.extensions:
-            if isinstance(extension.value, x509.SubjectAlternativeName):
-                names += map(str.lower, extension.value.get_values_for_type(x509.DNSName))
-                names += map(str, extension.value.get_values_for_type(x509.IPAddress))
+        leaf, names = x509.load_pem_x509_certificates(pair.chain.encode())[0], certificate_names(pair.chain)
     except (ValueError, x509.InvalidVersion, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
         raise TlsFileError(f"{pair.chain_path} contains a damaged certificate. Replace the file.") from None
-    return ServerCertificate(pair, _context(pair), tuple(names), leaf.not_valid_before_utc, leaf.not_valid_after_utc)
+    return ServerCertificate(pair, _context(pair), names, leaf.not_valid_before_utc, leaf.not_valid_after_utc)
+
+
+def certificate_names(chain: str) -> tuple[str, ...]:
+    """Return the host names and IP addresses for which the first certificate of a PEM chain is valid."""
+    from cryptography import x509  # noqa: PLC0415 - only a node with TLS needs it
+
+    names: list[str] = []
+    for extension in x509.load_pem_x509_certificates(chain.encode())[0].extensions:
+        if isinstance(extension.value, x509.SubjectAlternativeName):
+            names += map(str.lower, extension.value.get_values_for_type(x509.DNSName))
+            names += map(str, extension.value.get_values_for_type(x509.IPAddress))
+    return tuple(names)
 
 
 def _context(pair: KeyPair) -> ssl.SSLContext:

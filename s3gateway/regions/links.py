@@ -58,6 +58,10 @@ def unreachable(region: str, why: str) -> S3Error:
     return S3Error("ServiceUnavailable", f"The bucket's region {region!r} is unreachable: {why}. Please try again.")
 
 
+def _reason(error: Exception) -> str:
+    return SILENT if isinstance(error, TimeoutError) else describe_failure(error)
+
+
 class RegionLink:
     """The connections of a worker to one address of another region."""
 
@@ -108,10 +112,26 @@ class RegionLink:
                 with self.watched(lambda: deadline.reschedule(0)):
                     response = await self._request_verified(request, body)
         except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
-            self.fail(SILENT if isinstance(error, TimeoutError) else describe_failure(error))
+            self.fail(_reason(error))
             raise NotSentError(self.failure) from error
         self.heard()
         return response
+
+    async def verify(self) -> bytes | None:
+        """Check the address for another protocol, and return the certificate to accept unless an authority vouches.
+
+        Raises `NotSentError`.
+        """
+        try:
+            (await self.request(WrappedRequest("POST", PROOF_PATH, {RELAY_HEADER: b"none"}), None)).close()
+        except (aiohttp.ClientError, TimeoutError) as error:
+            raise NotSentError(_reason(error)) from None
+        if not self._needs_proof:
+            return None
+        await asyncio.wait([self.probe()])  # The request may have used a connection that is older than its proof.
+        if not (proven := self.certificates.current):
+            raise NotSentError(_UNTRUSTED_ADVICE)
+        return proven[-1]
 
     async def _request_verified(self, request: WrappedRequest, body: Any) -> aiohttp.ClientResponse:
         """Send the request once an authority or a node vouches for the certificate, trying first what worked last."""
@@ -156,7 +176,7 @@ class RegionLink:
             ):
                 proof = await read_body(response, MAX_PROOF_BYTES)
         except (aiohttp.ClientError, OSError) as error:
-            self.fail(SILENT if isinstance(error, TimeoutError) else describe_failure(error))
+            self.fail(_reason(error))
             # A node that refuses new connections may be draining, and still answers the requests that it has.
             if not isinstance(error.__cause__, ConnectionRefusedError) and self._heard_at < self.probed_at:
                 aborts, self._aborts = self._aborts, set()

@@ -55,13 +55,16 @@ class AsyncClient(AsyncSearching):
         """Return a handle for the named bucket without sending a request."""
         return AsyncBucket(self._session, name)
 
-    async def create_bucket(self, name: str, *, versioning: bool = False, exist_ok: bool = False) -> AsyncBucket:
+    async def create_bucket(
+        self, name: str, *, versioning: bool = False, exist_ok: bool = False, region: str = ""
+    ) -> AsyncBucket:
         """Create a bucket and return its handle. Raises `AlreadyExists` if the name is taken.
 
         `versioning`: retain overwritten and deleted objects.
         `exist_ok`: accept an existing bucket, unless it belongs to another tenant.
+        `region`: the bucket's region instead of the endpoint's.
         """
-        await buckets.create(self._session, name, versioning, exist_ok)
+        await buckets.create(self._session, name, versioning, exist_ok, region)
         return self.bucket(name)
 
     def buckets(self, prefix: str = "") -> AsyncIterator[BucketInfo]:

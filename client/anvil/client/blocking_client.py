@@ -55,13 +55,14 @@ class Client(Searching):
         """Return a handle for the named bucket without sending a request."""
         return Bucket(self._session, name)
 
-    def create_bucket(self, name: str, *, versioning: bool = False, exist_ok: bool = False) -> Bucket:
+    def create_bucket(self, name: str, *, versioning: bool = False, exist_ok: bool = False, region: str = "") -> Bucket:
         """Create a bucket and return its handle. Raises `AlreadyExists` if the name is taken.
 
         `versioning`: retain overwritten and deleted objects.
         `exist_ok`: accept an existing bucket, unless it belongs to another tenant.
+        `region`: the bucket's region instead of the endpoint's.
         """
-        run_sync(buckets.create(self._session, name, versioning, exist_ok))
+        run_sync(buckets.create(self._session, name, versioning, exist_ok, region))
         return self.bucket(name)
 
     def buckets(self, prefix: str = "") -> Iterator[BucketInfo]:

@@ -14,6 +14,7 @@ from typing import Any, Final
 import grpc
 import grpc.aio
 
+from dataplane.errors import WrongRegion
 from dataplane.native.interceptors.decoding import CheckedMessages, lenient_decoder, require_decoded
 from dataplane.native.interceptors.errors import abort_with_error
 from dataplane.native.interceptors.failure_log import log_failed_call
@@ -111,6 +112,8 @@ def _count(method: str, context: Any, began: float) -> None:
 
 async def _fail(method: str, context: Any, began: float, error: BaseException) -> None:
     """Record the metrics of a failed call. If the error has no status yet, set one, which raises `AbortError`."""
+    if isinstance(error, WrongRegion) and hasattr(context, "can_forward") and context.can_forward(error.region):
+        return  # The listener forwards the call, and the other region records it.
     try:
         if isinstance(error, Exception) and not isinstance(error, grpc.aio.AbortError):
             await abort_with_error(error, method, context)

@@ -23,7 +23,7 @@ import pytest
 import urllib3
 from botocore.exceptions import ClientError
 
-from anvil.client import Client, NotFound, PermissionDenied
+from anvil.client import Client, NotFound, PermissionDenied, Unavailable
 from tests.integration.node.test_regions import Region, two_regions
 from tests.support.identities import allow, document
 from tests.support.postgres import Cluster
@@ -64,10 +64,15 @@ class Pair:
             reply = connection.getresponse()
             return reply.status, reply.read()
 
-    def native(self, *scopes: str) -> Client:
+    def native(self, *scopes: str, scheme: str = "https", timeout: float = 30) -> Client:
         key = self.europe.key
         return Client(
-            self.europe.url, key["AccessKeyId"], key["SecretAccessKey"], scopes=scopes, ca_file=self.authorities
+            self.europe.url.replace("https", scheme),
+            key["AccessKeyId"],
+            key["SecretAccessKey"],
+            scopes=scopes,
+            ca_file=self.authorities if scheme == "https" else None,
+            timeout=timeout,
         )
 
     def signed(self, method: str, path: str, body: bytes, host: str, headers: Mapping[str, str] | None = None) -> int:
@@ -270,6 +275,39 @@ def test_the_native_api_copies_between_regions(pair: Pair, bucket: str) -> None:
             writer.bucket("in-europe").copy("k", bucket, source_bucket=bucket)
 
 
+def test_the_native_api_serves_the_other_region(pair: Pair) -> None:
+    body = os.urandom(20 << 20)
+    with pair.native() as client:
+        far = client.create_bucket("native-far", region="america")
+        assert far.info().region == "america"
+        far.put("large", body)
+        with far.watch(initial=True) as changes:
+            assert next(changes).key == "large"
+        far.copy("large", "copy")
+        assert pair.america.s3.get_object(Bucket=far.name, Key="copy")["Body"].read() == body
+        assert far.get("large").read() == body
+        assert [each.key for each in far.list()] == ["copy", "large"]
+        with pytest.raises(NotFound):
+            far.head("none")
+        pair.europe.s3.put_object(Bucket="in-europe", Key="near", Body=b"near")
+        far.copy("near", "copy", source_bucket="in-europe")
+        assert far.get("copy").read() == b"near"
+
+
+def test_policies_see_the_client_of_a_native_call(pair: Pair, bucket: str) -> None:
+    deny = allow("s3:GetObject", resource=f"arn:aws:s3:::{bucket}/*", Principal="*", Effect="Deny")
+    policy = document(
+        {**deny, "Condition": {"Bool": {"aws:SecureTransport": "false"}}},
+        {**deny, "Condition": {"NotIpAddress": {"aws:SourceIp": "127.0.0.1"}}},
+    )
+    pair.europe.s3.put_bucket_policy(Bucket=bucket, Policy=policy)
+    with pair.native() as secure, pair.native(scheme="http") as plain:
+        assert secure.bucket(bucket).get("k").read() == b"content"
+        with pytest.raises(PermissionDenied):
+            plain.bucket(bucket).get("k")
+
+
+@pytest.mark.long
 def test_a_frozen_region_is_named_and_does_not_hold_up_the_other(pair: Pair, bucket: str) -> None:
     s3, processes = pair.europe.s3, descendants_of(pair.america.node.process.pid)
     for pid in processes:
@@ -280,6 +318,8 @@ def test_a_frozen_region_is_named_and_does_not_hold_up_the_other(pair: Pair, buc
             with pytest.raises(ClientError, match=r"ServiceUnavailable.*'america' is unreachable"):
                 s3.get_object(Bucket=bucket, Key="k")
             s3.put_object(Bucket="in-europe", Key="k", Body=b"x")
+        with pair.native(timeout=3) as client, pytest.raises(Unavailable, match="'america' is unreachable"):
+            client.bucket(bucket).head("k")
         assert time.monotonic() - began < 30
     finally:
         for pid in processes:

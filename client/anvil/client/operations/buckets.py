@@ -12,8 +12,8 @@ from anvil.client.operations.session import ClientSession
 from anvil.client.values import AccessToken, BucketInfo
 
 
-async def create(session: ClientSession, name: str, versioning: bool, exist_ok: bool) -> None:
-    request = pb.CreateBucketRequest(name=name, versioning=versioning)
+async def create(session: ClientSession, name: str, versioning: bool, exist_ok: bool, region: str) -> None:
+    request = pb.CreateBucketRequest(name=name, versioning=versioning, region=region)
     try:
         await session.call(CREATE_BUCKET, request, repeatable=exist_ok)
     except AlreadyExists as error:
