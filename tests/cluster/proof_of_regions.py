@@ -10,7 +10,6 @@ import statistics
 import time
 from collections import defaultdict
 from collections.abc import Iterator
-from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -123,14 +122,13 @@ def test_a_standby_follows_closely_and_takes_over_quickly(tmp_path: Path, figure
             keys = "SELECT key FROM object_version"
             delays = replication_delays(here, "steady", lambda: [key for (key,) in standby.execute(keys)])
 
-        writers = Writer(here, "steady"), Writer(there, "steady")
-        with writers[0].running(), writers[1].running():
-            for machine, region in ((near, 1), (far, 0)):
-                writers[1 - region].watch(2)
+        writer = Writer(here, "steady")
+        with writer.running():
+            writer.watch(2)
+            for machine in (near, far):
                 machine.anvil("admin standbys switch --bucket steady")
-                writers[region].watch(2)
-        ends = sorted(end for writer in writers for _, end in writer.pairs)
-        pause = max(later - earlier for earlier, later in pairwise(ends))
+                writer.watch(2)
+        assert {failure[:3] for failure in writer.failures} <= {"503"}
 
         with cut(home, europe):
             began = time.monotonic()
@@ -142,7 +140,7 @@ def test_a_standby_follows_closely_and_takes_over_quickly(tmp_path: Path, figure
             print(f"The promotion before the failover took {promoted - began:.1f} s.")
             assert here.raw("PUT", "/steady/cut-off").status == 200
         wait_until(lambda: there.raw("GET", "/steady/cut-off").status == 200, "the first region returns", 300, 1)
-        record(figures, {DELAY: percentile_99(delays), SWITCH: pause, FAILOVER: failover})
+        record(figures, {DELAY: percentile_99(delays), SWITCH: writer.longest_pause, FAILOVER: failover})
 
 
 def test_minio_goes_through_the_same_cuts(tmp_path: Path, figures: Figures) -> None:

@@ -108,6 +108,8 @@ class World:
 
     def change(self, region: Region, bucket: str, chance: random.Random, *, only_creates: bool = False) -> bool:
         contents = self.served_by(region)[bucket]
+        if bucket in self.pairs and self.pairs[bucket].home != region.name and not self.deployment.is_cut:
+            only_creates = True  # The returning region is about to forward its requests.
         is_acknowledged = clients.change(region, bucket, contents, chance, only_creates=only_creates)
         self.acknowledged += is_acknowledged
         return is_acknowledged
