@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+from tests.model.reference import require
 from tests.model.regions import access_steps, link_steps, standby_steps
 from tests.model.regions.bucket_steps import reclaim_buckets
 from tests.model.regions.deployment import Region
@@ -97,7 +98,9 @@ def _restore_added_region(world: World, backup: Backup) -> None:
 
 
 def _restore(world: World, region: Region, backup: Backup) -> None:
-    region.command(f"backup restore {backup.place}")
+    done = region.attempt(f"backup restore {backup.place}")
+    lacks_rows = "Their data is restored" in done.stderr  # `_reconcile` checks which buckets those are.
+    require(not done.returncode or lacks_rows, f"The restore has failed in {region.name}:\n{done.stderr}")
     world.model.contents[region.name] = backup.model.copy().contents[region.name]
 
 
