@@ -45,7 +45,8 @@ def apply_entries(run: Run, app: App, entry: Entry) -> None:
     for (name, folder), (level, item) in wanted.items():
         row = present.get((name, folder))
         guard = partial(run.guard_access, entry, f"{level} access to {name}/{folder}", app.pk)
-        if row is not None and row.level == level:
+        elsewhere = app.access_entries.filter(bucket__name=name, folder=folder, level=level)
+        if row.level == level if row is not None else elsewhere.exists():  # Its bucket may have changed its region.
             guard(widens=False)
             continue
         with run.step(item):

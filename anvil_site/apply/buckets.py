@@ -42,6 +42,9 @@ def apply_bucket(run: Run, tenant: Tenant, name: str, entry: Entry) -> Fields:
         run.note("create", entry, "with object lock" if is_locked else "")
     if sharing := {each: fields[each].json_value() for each in _SHARING_SETTINGS if each in fields}:
         run.guard_access(entry, "the deleted bucket", sharing, widens=is_missing and any(sharing.values()))
+    if run.repeats(entry) and bucket.region.name != regional.region:
+        run.warn(entry, f"The bucket has gone to {bucket.region.name!r}, so its settings were not compared.")
+        return {}
     regional.require(bucket.region.name)
     with run.step(entry):
         if quota := run.limits(fields, bucket, QUOTA_FIELDS):

@@ -67,6 +67,7 @@ def apply_file(
         with both_databases():
             lock_provisioning()
             review = AccessReview(run, tenants, names, is_certain=is_certain, guesses_path=guesses_path)
+            run.last_applied = review.earlier_settings
             if is_unattended:
                 run.applied_earlier = review.earlier_settings
             apply_tenants(run, tenants)

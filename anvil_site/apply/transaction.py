@@ -86,8 +86,10 @@ class Run:
     """The settings that now match the file, each with the ID of its row, in their order."""
     applied: list[str] = field(default_factory=list)
     """The digests of the settings that have passed `guard_access`."""
+    last_applied: frozenset[str] = frozenset()
+    """The `applied` settings of the file's earlier runs."""
     applied_earlier: frozenset[str] = frozenset()
-    """The `applied` settings of the file's earlier runs. It is empty if somebody has asked for this run."""
+    """The same, but empty if somebody has asked for this run."""
     overridden: set[str] = field(default_factory=set)
     """The paths of the settings that `guard_access` or `require_restrictions` has refused."""
     failed: set[str] = field(default_factory=set)
@@ -148,6 +150,11 @@ class Run:
                 "or run `anvil apply` to restore that access."
             )
         self.applied.append(name)
+
+    def repeats(self, entry: Entry) -> bool:
+        """Record an entry, and return whether the file's last run had the same."""
+        self.applied.append(name := digest((entry.path, "as a whole", entry.json_value())))
+        return name in self.last_applied
 
     def check_present_secret(self, entry: Entry, holder: SecretHolder, secret: str) -> None:
         """Raise `StateConflict` for a secret in use that was revoked, and report one that may have been."""
