@@ -211,7 +211,7 @@ def require_compatible(options: DurabilityOptions, manifest: Manifest, *, replac
     if replaces_global or renamed is None or renamed.name != options.region:
         raise BackupFailed(
             f"the backup is of the region {manifest.region!r} and REGION is {options.region!r}: start new nodes with "
-            f"REGION={manifest.region}"
+            f"REGION={manifest.region}, or restore one bucket there, after moving it back if it has left"
         )
 
 

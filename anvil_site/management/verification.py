@@ -18,7 +18,7 @@ from anvil_site.management.lost_stores import probe_lost_stores, without_hanging
 from anvil_site.node.inspection import StoreNotReadable, local_stores, open_inspection
 from control.management.output import EXIT_FAILURE, ControlCommand, printable
 from control.management.store_rows import lost_store_row
-from control.models import EncryptionKeyVersion
+from control.models import BucketStandby, EncryptionKeyVersion
 from control.services.buckets import unclaimed_buckets
 from control.services.buckets.bucket_pages import page_after
 from control.services.topology.lost_stores import LostStore
@@ -59,12 +59,15 @@ def stores_to_verify(options: Options) -> list[StoreRecord]:
 
 
 def all_buckets(region: str) -> Iterator[list[VerifiedBucket]]:
-    """Yield the region's buckets in pages, beginning with those that the global database lacks."""
+    """Yield the region's buckets in pages, beginning with those that the global database lacks and the standbys."""
     close_old_connections()
     unclaimed = [each for each in unclaimed_buckets.find(region) if not each.is_for_vectors]
+    standbys = list(BucketStandby.objects.filter(region__name=region).values_list("bucket_id", "bucket__name"))
     close_old_connections()
     if unclaimed:
         yield [VerifiedBucket(each.number, each.label) for each in unclaimed]
+    if standbys:
+        yield [VerifiedBucket(*each) for each in standbys]
     last_id = 0
     while True:
         close_old_connections()

@@ -13,7 +13,10 @@ FOLLOWED_DETAIL: Final = "followed"
 
 class HasStandby(Conflict):
     def __init__(self, consequence: str) -> None:
-        super().__init__(f"The bucket has a standby in another region, so {consequence}. An operator can remove that.")
+        super().__init__(
+            f"The bucket has a standby in another region, so {consequence}. An operator can remove that with "
+            "`anvil admin standbys remove`, which takes a while."
+        )
 
 
 class BucketSwitching(Unavailable):

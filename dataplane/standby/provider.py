@@ -179,6 +179,8 @@ async def _exchange(connection: Connection, request: Request) -> dict[str, Any]:
         "comparison": pair.comparison,
         "is_scanning": is_scanning,
         "is_stuck": progress.is_stuck,
+        "is_cleared": pair.is_cleared,
+        "obstacle": pair.problem if pair.is_ending else "",
         "is_outdated": pair.is_outdated,
     }
 

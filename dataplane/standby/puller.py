@@ -55,14 +55,14 @@ class BucketPuller:
         outcomes: list[Outcome] = []
         read_at, has_room, deadline = None, False, time.monotonic() + _TURN_SECONDS
         while True:
-            is_dropping = pair.is_ending and pair.role == Role.FOLLOWING
-            wants_more = not is_dropping and time.monotonic() < deadline and not self._transfers.is_full
+            wants_more = time.monotonic() < deadline and not self._transfers.is_full
             names = await self._transaction(partial(_own_names, pair=pair)) if has_room else None
             answer = await self._exchange(pair, outcomes, read_at, names or [], wants_more=wants_more)
             if "restored" in answer:
                 await self._transaction(partial(_realign, pair=pair, answer=answer))
                 return True
-            if is_dropping:  # The serving region has just confirmed that it lacks nothing that was sent here.
+            if pair.is_ending and pair.role == Role.FOLLOWING and answer["is_cleared"]:
+                # The serving region has verified its copy, and has just confirmed that it has not been restored.
                 await self._transaction(partial(pair_rows.record, pair=pair, role=Role.DROPPING, problem=""))
                 return True
             pair = await self._transaction(partial(_begin_round, pair=pair, answer=answer, sent=names))
@@ -131,7 +131,7 @@ async def _end_round(connection: Connection, pair: Pair, answer: Answer) -> Pair
     has_gaps = pair.role == Role.FOLLOWING and (answer["is_scanning"] or answer["is_stuck"])
     state = {"was_complete": pair.was_complete or not answer["is_scanning"], "has_gaps": has_gaps}
     done = pair.round_begun if answer["changes"] else pair.round_done
-    return await pair_rows.record(connection, pair, round_done=done, problem="", **state)
+    return await pair_rows.record(connection, pair, round_done=done, problem=answer["obstacle"], **state)
 
 
 async def _apply_settings(connection: Connection, pair: Pair, answer: Answer) -> None:

@@ -123,6 +123,11 @@ def resolve_destination(
             f"may have access to it. To restore into it all the same, add --into {name}, which leaves out SSE-C "
             "and SSE-KMS objects. To get the old bucket back with those and its settings, delete the new one first."
         )
+    if request.into is None and present.region.name != options.region:
+        raise BackupFailed(
+            f"The bucket {name!r} is in the region {present.region.name!r} now. Switch or move it back to "
+            f"{options.region!r} first, or name another bucket with --into."
+        )
     if present.region.name != options.region or present.state != BucketPhase.READY:
         raise BackupFailed(
             f"The bucket {name!r} is {present.state} in the region {present.region.name!r}, and must be ready in "

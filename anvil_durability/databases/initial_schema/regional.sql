@@ -1552,6 +1552,7 @@ CREATE TABLE public.standby_pair (
     partner text DEFAULT ''::text NOT NULL,
     is_lasting boolean DEFAULT false NOT NULL,
     is_ending boolean DEFAULT false NOT NULL,
+    is_cleared boolean DEFAULT false NOT NULL,
     held_until timestamp with time zone,
     abandoned timestamp with time zone,
     round_begun bigint DEFAULT 0 NOT NULL,

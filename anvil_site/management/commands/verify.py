@@ -65,7 +65,7 @@ def _resolve_scope(where: str | None, region: str, depth: VerifyDepth, rate: int
         return verification.VerifyScope(verification.all_buckets(region), "", depth, rate)
     name, _, prefix = where.partition("/")
     bucket = get_bucket(name)
-    if bucket.region.name != region:
+    if bucket.region.name != region and not (hasattr(bucket, "standby") and bucket.standby.region.name == region):
         raise CommandError(
             f"The bucket {name!r} is in the region {bucket.region.name!r}: verify it on a node there; this is "
             f"{region!r}.",

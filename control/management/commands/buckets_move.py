@@ -30,4 +30,6 @@ class Command(ControlCommand):
         else:
             pairing.add(bucket, region, StandbyPhase.MOVING, origin=self.origin(options))
             switching.switch(get_bucket(bucket.name), origin=self.origin(options), report=self.stderr.write)
+        if bucket.region != region or (hasattr(bucket, "standby") and bucket.standby.phase == StandbyPhase.DROPPING):
+            switching.await_clearance(bucket, self.stderr.write)
         self.show({"bucket": bucket.name, "region": region.name})

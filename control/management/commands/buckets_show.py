@@ -22,6 +22,5 @@ class Command(ControlCommand):
 
         bucket = get_bucket(options["bucket"])
         attach_savings([bucket])
-        self.show(
-            {**bucket_row(bucket), "saved_bytes": saving_of(bucket), "relations": bucket_relations.is_enabled(bucket)}
-        )
+        row = {**bucket_row(bucket), "saved_bytes": saving_of(bucket), "relations": bucket_relations.is_enabled(bucket)}
+        self.show(row | ({"standby": bucket.standby.region.name} if hasattr(bucket, "standby") else {}))

@@ -34,18 +34,22 @@ class Command(ControlCommand):
             {
                 "bucket": each.standby.bucket.name,
                 "tenant": each.standby.bucket.tenant.name,
-                "behind_seconds": each.behind_seconds,
+                "last_answer": each.last_answer,
                 "complete_until": each.complete_until,
                 "left_because": each.obstacle,
             }
             for each in planned
         ]
-        self.list(rows, columns=("bucket", "tenant", "behind_seconds", "complete_until", "left_because"))
+        self.list(rows, columns=("bucket", "tenant", "last_answer", "complete_until", "left_because"))
         left = sum(bool(each.obstacle) for each in planned)
-        if others := lost.buckets.exclude(pk__in=[each.standby.bucket_id for each in planned]).count():
-            self.stderr.write(f"anvil: warning: {others:,} of its buckets have no standby, and stay unavailable.")
+        others = lost.buckets.exclude(pk__in=[each.standby.bucket_id for each in planned]).order_by("name")
+        if names := first_names(others.values_list("name", flat=True)):
+            self.stderr.write(f"anvil: warning: These buckets have no standby, and stay unavailable: {names}.")
         if unsure := [each.standby.bucket.name for each in planned if not (each.obstacle or each.complete_until)]:
             self.stderr.write(f"anvil: warning: These standbys may lack versions of any age: {first_names(unsure)}.")
+        if not planned and lost.standbys.exists():
+            self.stderr.write(f"Other regions serve all buckets that they share with {lost.name!r} already.")
+            return
         if not planned:
             raise CommandError(f"No bucket of the region {lost.name!r} has a standby.", returncode=EXIT_FAILURE)
         if not options["yes"]:

@@ -29,6 +29,7 @@ class Command(ControlCommand):
             get_deployment().regional.require(bucket.region.name)
         found = ReturnedVersionRow.objects.filter(bucket_id=bucket.pk).order_by("-id")
         self.list_page(options["limit"], found, _row, columns=("key", "version_id", "returned_at", "outcome"))
+        self.stderr.write("This list has only what this region has merged. Each region keeps its own.")
 
 
 def _row(row: Any) -> dict[str, Any]:

@@ -6,7 +6,9 @@ import os
 from argparse import ArgumentParser
 from typing import Any
 
-from control.management.output import ControlCommand
+from django.core.management.base import CommandError
+
+from control.management.output import EXIT_FAILURE, ControlCommand
 
 
 class Command(ControlCommand):
@@ -20,11 +22,18 @@ class Command(ControlCommand):
         parser.add_argument("--bucket", required=True)
 
     def run(self, **options: Any) -> None:
+        from control.models import StandbyPhase
         from control.services.lookup import get_bucket
-        from control.services.standbys import switching
+        from control.services.standbys import pairing, switching
         from dataplane.runtime import failpoints
 
         failpoints.arm_from(os.environ)
         bucket = get_bucket(options["bucket"])
+        if (standby := pairing.require_standby(bucket)).phase == StandbyPhase.MOVING:
+            raise CommandError(
+                f"The bucket {bucket.name!r} is moving to {standby.region.name!r}. Finish that with `anvil admin "
+                "buckets move`, or cancel it with `anvil admin standbys remove`.",
+                returncode=EXIT_FAILURE,
+            )
         region = switching.switch(bucket, origin=self.origin(options), report=self.stderr.write)
         self.show({"bucket": bucket.name, "region": region, "standby": bucket.region.name})

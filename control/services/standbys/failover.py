@@ -10,6 +10,7 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from control.deployment import get_deployment
+from control.global_copy.link import LINK
 from control.models import Bucket, BucketStandby, Region, StandbyPhase
 from control.services import audit
 from control.services.invalidations import InvalidationKind, publish_invalidation
@@ -27,8 +28,7 @@ class Takeover(NamedTuple):
     obstacle: str = ""
     """The reason why this region cannot take the bucket."""
     term: int = 0
-    behind_seconds: float | None = None
-    """How far the standby was behind when the region last answered."""
+    last_answer: datetime | None = None
     complete_until: datetime | None = None
     """The time up to which the standby has every change, or None if it may lack changes of any age."""
 
@@ -40,6 +40,11 @@ def plan(lost: Region) -> list[Takeover]:
     if lost.name == regional.region:
         raise InvalidArgument(
             "region", lost.name, "that is this node's region. Name the lost one, on a node of another."
+        )
+    if LINK.is_cut_off:
+        raise Conflict(
+            "This region is cut off from the global database. If that is lost too, run `anvil admin regions promote` "
+            "first."
         )
     contact = _await_silence(lost)
     roles.reconcile(regional.region)  # A promoted copy may lack the last switch.
@@ -99,6 +104,6 @@ def _describe(
     if pair is None or pair.bucket_created != standby.bucket.created_at:
         return Takeover(standby, "its standby has never had all of it")
     if contact is None or pair.has_gaps:
-        return Takeover(standby, term=pair.term)
+        return Takeover(standby, "", pair.term, contact.answered if contact else None)
     seconds = contact.delays.get(str(standby.bucket_id), 0.0)
-    return Takeover(standby, "", pair.term, round(seconds, 1), contact.answered - timedelta(seconds=seconds))
+    return Takeover(standby, "", pair.term, contact.answered, contact.answered - timedelta(seconds=seconds))

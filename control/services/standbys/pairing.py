@@ -14,7 +14,7 @@ from control.services.topology import regions
 from control.services.topology.node_versions import exclude_last_release
 from dataplane.contracts.buckets import Versioning
 from dataplane.errors import Conflict, InvalidArgument, NoSuchBucket, OperationAborted
-from dataplane.metadata.models import BucketStateRow, IcebergNamespaceRow, PersonalDbGroupRow
+from dataplane.metadata.models import BucketStateRow, IcebergNamespaceRow, PersonalDbGroupRow, StandbyPairRow
 
 
 def add(bucket: Bucket, region: Region, phase: StandbyPhase, *, origin: AuditOrigin) -> None:
@@ -27,7 +27,8 @@ def add(bucket: Bucket, region: Region, phase: StandbyPhase, *, origin: AuditOri
         if phase == StandbyPhase.MOVING:
             linked_buckets.require_none_left(row, region)
         standby = roles.standby_of(row) or BucketStandby(bucket=row, region=region, phase="")
-        if standby.phase == StandbyPhase.DROPPING:
+        is_kept = standby.region == region and StandbyPairRow.objects.filter(pk=row.pk, is_cleared=False).exists()
+        if standby.phase == StandbyPhase.DROPPING and not is_kept:
             raise Conflict(
                 f"The region {standby.region.name!r} has yet to delete its copy of the bucket {row.name!r}. Try again "
                 "once `anvil admin standbys list` no longer shows it. If that region is lost, give it up first."
@@ -46,7 +47,7 @@ def add(bucket: Bucket, region: Region, phase: StandbyPhase, *, origin: AuditOri
 
 
 def remove(bucket: Bucket, *, origin: AuditOrigin) -> BucketStandby:
-    """Have the standby's region delete its copy, which it does once the bucket's region has confirmed that."""
+    """Have the standby's region delete its copy, which it does once the bucket's region has verified its own."""
     with transaction.atomic():
         row = bucket_phases.lock_bucket(bucket)
         standby = require_standby(row)

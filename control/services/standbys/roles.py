@@ -38,7 +38,7 @@ logger = logging.getLogger("control.services.standbys.roles")
 ORIGIN: Final = AuditOrigin("system:standbys")
 LIFETIME: Final = timedelta(days=90)
 PASSIVE: Final = (Role.FOLLOWING, Role.RETURNING)
-_GONE: Final = (Role.DROPPING, Role.DROPPED)
+GONE: Final = (Role.DROPPING, Role.DROPPED)
 
 
 class _Outdated(Exception):
@@ -80,8 +80,24 @@ def reconcile(region: str, bucket_id: int | None = None) -> None:
 
 def partners() -> set[str]:
     """Return the regions with which this one exchanges changes."""
-    pairs = StandbyPairRow.objects.exclude(pairing=None).exclude(role__in=_GONE)
+    pairs = StandbyPairRow.objects.exclude(pairing=None).exclude(role__in=GONE)
     return set(pairs.values_list("partner", flat=True).distinct())
+
+
+def awaiting_clearance() -> list[StandbyPairRow]:
+    """Return the buckets of this region whose other copy waits to be deleted."""
+    return list(StandbyPairRow.objects.filter(role=Role.SERVING, is_ending=True, is_cleared=False))
+
+
+def record_clearance(pair: StandbyPairRow, unreadable_key: str | None) -> None:
+    rows = StandbyPairRow.objects.filter(pk=pair.pk, term=pair.term, pairing=pair.pairing, is_ending=True)
+    if unreadable_key is None:
+        rows.update(is_cleared=True, problem="")
+        return
+    rows.update(
+        problem=f"The copy in {pair.partner} is kept, because {unreadable_key!r} is unreadable in the bucket's region. "
+        f"Move the bucket to {pair.partner}, or repair or delete what `anvil verify` reports."
+    )
 
 
 def drop_some(region: str) -> bool:
@@ -150,13 +166,14 @@ def _pairing_of(standby: BucketStandby | None, partner: str) -> dict[str, Any]:
 def _serve(bucket: Bucket, pair: StandbyPairRow | None) -> None:
     standby = standby_of(bucket)
     wanted = {"role": Role.SERVING, "term": bucket.term, **_pairing_of(standby, standby.region.name if standby else "")}
-    if _has(pair, wanted) or (pair is not None and pair.role in _GONE) or _live_state(bucket) is None:
+    if _has(pair, wanted) or (pair is not None and pair.role in GONE) or _live_state(bucket) is None:
         return
     pair_states.install_triggers()
     with _changing(bucket.pk, pair):
         complete = {"was_complete": True, "has_gaps": False, "compare_after": None, "is_outdated": False}
+        fresh = {"held_until": None, "is_cleared": False, "problem": ""}
         may_return = standby is None and pair is not None and not pair.is_ending
-        _save(bucket, **wanted, **complete, held_until=None, problem="", abandoned=Now() if may_return else None)
+        _save(bucket, **wanted, **complete, **fresh, abandoned=Now() if may_return else None)
         if standby is None and not may_return:
             StandbyChangeRow.objects.filter(bucket_id=bucket.pk).delete()
         elif standby is not None and (pair is None or pair.pairing != standby.pk):
@@ -196,6 +213,7 @@ def _follow(bucket: Bucket, pair: StandbyPairRow | None, region: str) -> None:
                 bucket,
                 **wanted,
                 held_until=None,
+                is_cleared=False,
                 has_gaps=pair.has_gaps or pair.pairing != wanted["pairing"],
                 is_outdated=is_outdated and wanted.get("role", pair.role) == Role.RETURNING,
             )

@@ -20,6 +20,7 @@ from dataplane.metadata.standby.change_rows import BACKLOGS, Backlog
 LATE_SECONDS: Final = 300.0
 """The delay from which a standby is a problem. The alert has the same value."""
 _ANSWER_SECONDS: Final = 5.0
+_SILENT_SECONDS: Final = 45.0
 _NOTICE_LIFETIME: Final = timedelta(days=7)
 
 
@@ -72,11 +73,11 @@ def _describe(
     row: BucketStandby, pair: StandbyPairRow, backlog: Backlog | None, contact: StandbyContactRow | None
 ) -> StandbyStatus:
     reported = contact.delays.get(str(row.bucket_id)) if contact else None
+    silence = contact.silence.total_seconds() if contact else 0.0  # type: ignore[attr-defined]
     if pair.role == Role.FOLLOWING:
         state = "following" if pair.was_complete and not pair.has_gaps and pair.compare_after is None else "copying"
         if contact is None:
             return StandbyStatus(row, state, None, pair.problem or f"The region {pair.partner} has not answered yet.")
-        silence = contact.silence.total_seconds()  # type: ignore[attr-defined]
         return StandbyStatus(
             row, state, (reported or 0.0) + (silence if silence > _ANSWER_SECONDS else 0), pair.problem
         )
@@ -89,4 +90,6 @@ def _describe(
     copied = changes.exclude(kind=ItemKind.PUT_TOKEN).order_by("created")  # A token waits for its version.
     if backlog is not None and (oldest := copied.first()) and oldest.problem:
         problem = f"{oldest.key!r} cannot be copied. {oldest.problem}"
+    if not problem and silence > _SILENT_SECONDS:
+        problem = f"The region {pair.partner} has not answered for {silence:,.0f} seconds."
     return StandbyStatus(row, state, backlog.seconds if backlog else 0.0, problem)

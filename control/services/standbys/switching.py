@@ -21,7 +21,7 @@ from control.services.origin import AuditOrigin
 from control.services.standbys import linked_buckets, pairing, roles
 from dataplane.contracts.standby import ItemKind, Role
 from dataplane.errors import Conflict
-from dataplane.metadata.models import StandbyChangeRow, StandbyPairRow
+from dataplane.metadata.models import StandbyChangeRow, StandbyContactRow, StandbyPairRow
 from dataplane.metadata.standby import pair_states
 from dataplane.runtime.failpoints import hit
 
@@ -37,7 +37,10 @@ _REPORT_SECONDS: Final = 10.0
 def switch(bucket: Bucket, *, origin: AuditOrigin, report: Callable[[str], None]) -> str:
     """Exchange the roles, and return the region that now serves. Raises `Conflict` if nothing has changed."""
     standby, region = pairing.require_standby(bucket), bucket.region.name
-    get_deployment().regional.require(region)
+    regional = get_deployment().regional
+    if standby.region.name == regional.region:
+        raise Conflict(f"The region {region!r} serves {bucket.name!r}. To switch it here, run this on a node there.")
+    regional.require(region)
     if standby.phase == StandbyPhase.DROPPING:
         raise Conflict(f"The standby of the bucket {bucket.name!r} has been removed.")
     linked_buckets.require_none_left(bucket, standby.region)
@@ -60,6 +63,20 @@ def switch(bucket: Bucket, *, origin: AuditOrigin, report: Callable[[str], None]
     if names := first_names(each.name for each in linked_buckets.find(bucket)):
         report(f"Access logs or replicas between this bucket and these wait until you switch them too: {names}.")
     return standby.region.name
+
+
+def await_clearance(bucket: Bucket, report: Callable[[str], None]) -> None:
+    """Wait until the new region of a moved bucket has verified it, and this one deletes its copy."""
+    waiting, reported_at = StandbyPairRow.objects.filter(pk=bucket.pk, role__in=roles.PASSIVE), time.monotonic()
+    answers = StandbyContactRow.objects.filter(answered__gt=Now() - timedelta(seconds=_PATIENCE_SECONDS))
+    while (pair := waiting.first()) is not None:
+        if pair.problem or not answers.filter(region=pair.partner).exists():
+            reason = pair.problem or "That region has stopped answering."
+            raise Conflict(f"The bucket belongs to {pair.partner!r} now, which has not verified it. {reason}")
+        if time.monotonic() - reported_at >= _REPORT_SECONDS:
+            reported_at = time.monotonic()
+            report(f"The bucket is served by {pair.partner}, which verifies it before the old copy is deleted.")
+        time.sleep(4 * _POLL_SECONDS)
 
 
 def _await_standby(bucket: Bucket, region: str, report: Callable[[str], None]) -> None:

@@ -68,5 +68,5 @@ def describe_cut() -> str:
     since, until = (f"{localtime(each):%Y-%m-%d %H:%M %Z}" for each in (state.confirmed_at, state.expires_at))
     return (
         f"This region is cut off from the global database. It uses its copy of {since}, and stops serving at {until}. "
-        f"Check {advice}, that database and the link to it."
+        f"Check {advice}, that database and the link to it. If it is lost, see `anvil admin regions promote`."
     )

@@ -36,10 +36,7 @@ class LostVersionRecheck:
         """Create the job. `retry_repairs` repeats failed repairs, which count as losses until they have run again."""
         self._retry_repairs = retry_repairs
         self._rows = LostVersionRows(pool)
-        self._inventory = Inventory(pool)
-        self._transport = reader.transport
-        self._envelope = reader.envelope
-        self._tiers = reader.tiers
+        self._verifier = partial(create_verifier, pool, reader)
 
     def periodic_job(self, leases: LeaseManager) -> PeriodicJob:
         async def has_work() -> bool:
@@ -74,12 +71,13 @@ class LostVersionRecheck:
             if row_id not in states or is_due(entry, states[row_id].fingerprint, now)
         }
 
-    def _verifier(self, depth: VerifyDepth, digests: ThreadPoolExecutor) -> BucketVerifier:
-        totals = VerifyTotals()
-        blobs = BlobVerifier(
-            self._inventory, self._transport, self._envelope, digests, totals, depth=depth, tiers=self._tiers
-        )
-        return BucketVerifier(self._inventory, blobs, self._envelope, totals, depth=depth)
+
+def create_verifier(
+    pool: MetadataPool, reader: ShardReader, depth: VerifyDepth, digests: ThreadPoolExecutor
+) -> BucketVerifier:
+    inventory, totals = Inventory(pool), VerifyTotals()
+    blobs = BlobVerifier(inventory, reader.transport, reader.envelope, digests, totals, depth=depth, tiers=reader.tiers)
+    return BucketVerifier(inventory, blobs, reader.envelope, totals, depth=depth)
 
 
 def _apply(checked: dict[int, LostVersion], outcomes: dict[int, LostVersion | None], lost: LostVersions) -> None:

@@ -195,6 +195,7 @@ class Migration(migrations.Migration):
                 ('partner', models.TextField(db_default='')),
                 ('is_lasting', models.BooleanField(db_default=False)),
                 ('is_ending', models.BooleanField(db_default=False)),
+                ('is_cleared', models.BooleanField(db_default=False)),
                 ('held_until', models.DateTimeField(null=True)),
                 ('abandoned', models.DateTimeField(null=True)),
                 ('round_begun', models.BigIntegerField(db_default=0)),

@@ -25,6 +25,8 @@ class StandbyPairRow(models.Model):
     """The name of the other region."""
     is_lasting = models.BooleanField(db_default=False)
     is_ending = models.BooleanField(db_default=False)
+    is_cleared = models.BooleanField(db_default=False)
+    """Whether the serving side has verified its copy since the other one was removed, which may then be deleted."""
     held_until = models.DateTimeField(null=True)
     """The end of a planned switch's pause of writes."""
     abandoned = models.DateTimeField(null=True)

@@ -28,6 +28,7 @@ class Pair(NamedTuple):
     term: int
     pairing: UUID | None
     is_ending: bool
+    is_cleared: bool
     round_begun: int
     round_done: int
     comparison: int

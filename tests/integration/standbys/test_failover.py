@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -204,6 +205,34 @@ def test_a_standby_that_lacks_an_object_says_so_and_does_not_confirm_its_put(sit
     with europe.client() as client:
         client.bucket(BUCKET).put("unreadable", LARGE, idempotency_key="once")
     assert bodies(europe.s3, BUCKET) == [("small", b"1"), ("unreadable", LARGE)]
+
+
+def test_a_move_to_a_damaged_standby_keeps_the_intact_copy(sites: Sites) -> None:
+    america, europe = sites
+    create_paired(america, europe, BUCKET).put_object(**at("large"), Body=LARGE)
+    america.await_standby(BUCKET)
+    europe.lose_shards()
+    assert [europe.node.command("verify", *scope, check=False).returncode for scope in ((), (BUCKET,))] == [1, 1]
+
+    assert "The copy in america is kept" in america.refuse("buckets_move", "--bucket", BUCKET, "--region", "europe")
+
+    europe.run("buckets_move", "--bucket", BUCKET, "--region", "america")
+    assert bodies(america.s3, BUCKET) == [("large", LARGE)]
+
+
+def test_a_file_that_names_a_switched_bucket_still_applies(sites: Sites, tmp_path: Path) -> None:
+    america, europe = sites
+    create_paired(america, europe, BUCKET)
+    access = [{"bucket": BUCKET, "access": "read"}]
+    tenant = {"buckets": {BUCKET: {"compression": "on"}}, "apps": {"reader": {"access": access}}}
+    (file := tmp_path / "anvil.json").write_text(json.dumps({"tenants": {"acme": tenant}}))
+    america.node.command("apply", str(file))
+    america.run("standbys_switch", "--bucket", BUCKET)
+
+    assert "has gone to 'europe'" in america.node.command("apply", str(file)).stderr
+
+    file.write_text(file.read_text().replace('"on"', '"off"'))
+    assert "ask a node of 'europe'" in america.refuse("apply", str(file))
 
 
 def test_a_backup_brings_back_a_bucket_that_goes_on_tracking_its_changes(

@@ -24,6 +24,7 @@ from control.services.topology import regions
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing, StorageFull
+from dataplane.standby.clearance import find_unreadable
 from dataplane.standby.client import RegionClient
 from dataplane.standby.contents import ContentFetcher
 from dataplane.standby.partner import PartnerRegion
@@ -107,7 +108,7 @@ class StandbyJob:
     async def _run(self, _lease: HeldLease) -> None:
         """Run until no bucket has a standby. Rounds are fenced by their numbers, so they need no token."""
         running: dict[str, asyncio.Task[None]] = {}
-        dropping = asyncio.create_task(self._drop_removed())
+        upkeep = [asyncio.create_task(self._drop_removed()), asyncio.create_task(self._clear_removed())]
         try:
             while await self._has_work():
                 await cancel_and_wait(*(running.pop(name) for name in running.keys() - self._partners))
@@ -115,7 +116,7 @@ class StandbyJob:
                     running[name] = asyncio.create_task(self._partner(name).run(), name=f"standbys-{name}")
                 await asyncio.sleep(_ROLES_SECONDS)
         finally:
-            await cancel_and_wait(dropping, *running.values())
+            await cancel_and_wait(*upkeep, *running.values())
 
     async def _has_work(self) -> bool:
         try:
@@ -130,6 +131,20 @@ class StandbyJob:
                     continue
             except Exception as error:
                 log_failure(roles.logger, "Cannot delete a removed standby", error)
+            await asyncio.sleep(_START_SECONDS)
+
+    async def _clear_removed(self) -> None:
+        retry_at: dict[int, float] = {}
+        while True:
+            try:
+                for pair in await in_thread(roles.awaiting_clearance):
+                    if (began := time.monotonic()) < retry_at.get(pair.pk, 0) and pair.problem:
+                        continue
+                    key = await find_unreadable(self._engine.metadata.pool, self._engine.shard_reader, pair.pk)
+                    await in_thread(roles.record_clearance, pair, key)
+                    retry_at[pair.pk] = began + max(_REVIEW_SECONDS, (time.monotonic() - began) / _REVIEW_SHARE)
+            except Exception as error:
+                log_failure(roles.logger, "Cannot verify a bucket whose standby has been removed", error)
             await asyncio.sleep(_START_SECONDS)
 
     def _partner(self, name: str) -> PartnerRegion:
