@@ -168,8 +168,7 @@ async def serve(
         stack.callback(relations.close)
         assert options.jwt_secret is not None  # The secret is either configured or generated.
         callers = CallAuthenticator(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
-        standbys = StandbyEndpoint(options, engine)
-        api = _api(options, node, health, gateway, AuthZenApplication(relations, callers), standbys=standbys)
+        api = _api(options, node, health, gateway, AuthZenApplication(relations, callers), engine=engine)
         limits = _limits(options)
         grpc = await stack.enter_async_context(
             _open_grpc(
@@ -187,7 +186,7 @@ async def serve(
         grpc.bridge.may_acknowledge = _acknowledgement_check(node)
         calls = TlsOnlyCalls(grpc.bridge) if _requires_tls(options, node) else grpc.bridge
         tls = None if certificate is None else TlsSettings(certificate.context, limits)
-        refusal = _api(options, node, health, gateway.refuse, gateway.refuse, standbys=gateway.refuse)
+        refusal = _api(options, node, health, gateway.refuse, gateway.refuse, engine=None)
         servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, refusal), tls, node=node)
         if (cluster_fd := arguments.cluster_fd) is not None:
             peers = peer_application(engine.secrets, node, engine.own_stores)
@@ -544,7 +543,13 @@ def _readiness(
 
 
 def _api(
-    options: Options, node: RunningNode, health: ASGIApp, gateway: ASGIApp, evaluations: ASGIApp, *, standbys: ASGIApp
+    options: Options,
+    node: RunningNode,
+    health: ASGIApp,
+    gateway: ASGIApp,
+    evaluations: ASGIApp,
+    *,
+    engine: Engine | None,
 ) -> ASGIApp:
     domains = (*options.s3_domains, *options.s3_website_domains)
     console = ConsoleAddress(
@@ -554,7 +559,7 @@ def _api(
         health,
         gateway,
         evaluations,
-        standbys=standbys,
+        standbys=None if engine is None else StandbyEndpoint(options, engine),
         bucket_domains=domains,
         console_url=console.url_for,
         tls_required=_requires_tls(options, node),
