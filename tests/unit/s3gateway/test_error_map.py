@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from dataplane import errors
+from dataplane.contracts import standby
 from dataplane.contracts.objects import NULL_VERSION
 from s3gateway.error_map import TRANSLATIONS, to_s3_error
 from s3gateway.http.errors import ERRORS, S3Error
@@ -22,7 +23,8 @@ def leaves(kind: type[errors.DomainError]) -> Iterator[type[errors.DomainError]]
         yield from leaves(child)
 
 
-LEAVES = sorted((kind for kind in leaves(errors.DomainError) if kind.__module__ == errors.__name__), key=str)
+MODULES = (errors.__name__, standby.__name__)
+LEAVES = sorted((kind for kind in leaves(errors.DomainError) if kind.__module__ in MODULES), key=str)
 SAMPLES: dict[str, Any] = {
     "str": "text",
     "bool": True,

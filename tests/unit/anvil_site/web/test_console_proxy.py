@@ -43,5 +43,5 @@ async def test_a_bucket_with_one_of_the_consoles_host_names_is_sandboxed(setting
     settings.CSRF_TRUSTED_ORIGINS = ["https://ui.example.com:8443", "https://second.example.com"]
     headers: dict[bytes, bytes] = {}
     gateway: Any = isolate_from_console(HTMLResponse("<script></script>"), (b".example.com",))
-    await gateway({"type": "http", "headers": [(b"host", host.encode())]}, None, send)
+    await gateway({"type": "http", "raw_path": b"/", "headers": [(b"host", host.encode())]}, None, send)
     assert (b"content-security-policy" in headers) == (host != "site.example.com")

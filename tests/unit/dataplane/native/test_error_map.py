@@ -8,6 +8,7 @@ import grpc
 import pytest
 
 from dataplane import errors
+from dataplane.contracts import standby
 from dataplane.native.error_map import STATUSES, status_of
 
 
@@ -17,7 +18,7 @@ def _tree(kind: type[errors.DomainError]) -> Iterator[type[errors.DomainError]]:
         yield from _tree(child)
 
 
-OURS = [kind for kind in _tree(errors.DomainError) if kind.__module__ == errors.__name__]
+OURS = [kind for kind in _tree(errors.DomainError) if kind.__module__ in (errors.__name__, standby.__name__)]
 
 
 @pytest.mark.parametrize("kind", OURS)
