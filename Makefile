@@ -1,6 +1,6 @@
 # Everything a developer or a CI machine runs. `make` alone lists the main targets, which have a `##` comment.
 #
-# Needs Python 3.11 (or newer) and make; the benchmark also needs a C compiler. All else is installed below into .venv
+# Needs Python 3.14 (or newer) and make; the benchmark also needs a C compiler. All else is installed below into .venv
 # and .venv-interop, from the hashed files under requirements/, and into tests/interop/node_modules from the lock file
 # beside it. What is installed is remembered in a stamp file named after the checksum of those files, so a second run
 # installs nothing.
@@ -11,10 +11,11 @@ SHELL := /bin/bash
 .DELETE_ON_ERROR:
 
 # For a new .venv: the first of these that is optimized, and so serves small requests a fifth faster, or else the first
-# that is new enough.
-PYTHONS := python3 /usr/bin/python3 python3.15 python3.14 python3.13 python3.12 python3.11
+# that is new enough. .python-version names 3.14 because ONNX Runtime has no build for 3.15.
+PYTHONS := python$(file <.python-version) python3 /usr/bin/python3 python3.15
+IS_NEW_ENOUGH := -c 'import sys; sys.exit(sys.version_info < (3, 14))'
 first_python = $(shell for python in $(PYTHONS); do $$python $(1) 2>/dev/null && command -v $$python && break; done)
-PYTHON ?= $(or $(call first_python,-m anvil_site.python_build),$(call first_python,-c 'import tomllib'),python3)
+PYTHON ?= $(or $(call first_python,-m anvil_site.python_build),$(call first_python,$(IS_NEW_ENOUGH)),python3)
 VENV := .venv
 INTEROP_VENV := .venv-interop
 BIN := $(VENV)/bin
@@ -54,6 +55,8 @@ ifneq ($(wildcard $(MADE)),)
 python_of = $(shell $(1) -c 'import sys; print("Python %d.%d in" % sys.version_info[:2], sys.base_prefix)' 2>/dev/null)
 ifeq ($(shell $(BIN)/python -c 'import pip; print("works")' 2>/dev/null),)
 $(error The Python of $(VENV) has been removed or upgraded. Remove $(VENV), which holds no data, and run make again)
+else ifeq ($(shell $(BIN)/python $(IS_NEW_ENOUGH) && echo yes),)
+$(error Anvil needs Python 3.14 or newer, and $(VENV) has $(call python_of,$(BIN)/python). Remove $(VENV), which holds no data, and run make again)
 else ifeq ($(origin PYTHON),command line)
 ifneq ($(call python_of,$(PYTHON)),$(call python_of,$(BIN)/python))
 $(error $(VENV) has $(call python_of,$(BIN)/python). To use $(PYTHON), remove $(VENV), which holds no data)
@@ -62,8 +65,8 @@ endif
 endif
 
 $(MADE):
-	@command -v $(PYTHON) >/dev/null || { echo "$(PYTHON) was not found. Install Python 3.11 or newer (on Debian and Ubuntu: apt-get install python3-venv), or name it with make PYTHON=/path/to/python3" >&2; exit 1; }
-	@$(PYTHON) -c 'import sys; sys.exit(None if sys.version_info >= (3, 11) else "Anvil needs Python 3.11 or newer and found %s at $(PYTHON); name another with make PYTHON=/path/to/python3" % sys.version.split()[0])'
+	@command -v $(PYTHON) >/dev/null || { echo "$(PYTHON) was not found. Install Python 3.14 or newer, or name it with make PYTHON=/path/to/python3" >&2; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(None if sys.version_info >= (3, 14) else "Anvil needs Python 3.14 or newer and found %s at $(PYTHON); name another with make PYTHON=/path/to/python3" % sys.version.split()[0])'
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { echo "$(PYTHON) cannot make a virtual environment. On Debian and Ubuntu: apt-get install python3-venv" >&2; exit 1; }
 	@$(PYTHON) -m venv $(VENV)
 	@touch $@
@@ -329,7 +332,7 @@ release: $(DEV_STAMP) ## Build all artifacts into dist/ with checksums, and try 
 
 .PHONY: deb
 deb: ## Build a Debian package of the node in dist/, for the Debian or Ubuntu that this runs on
-	deploy/debian/build
+	PYTHON=$(PYTHON) deploy/debian/build
 
 # Install the newest package of dist/ in a layer above this system, use its node, remove it (as root)
 .PHONY: try-deb
@@ -385,7 +388,7 @@ proto: $(DEV_STAMP)
 	$(BIN)/python -m grpc_tools.protoc -I .cache/proto --include_imports \
 		--descriptor_set_out=$(CLIENT_PROTOCOL)/v1.binpb --pyi_out=$(CLIENT_PROTOCOL) $(CLIENT_PROTOS)
 
-UV_COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes
+UV_COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.14 --generate-hashes
 
 # Compile requirements/*.in and npm's lock file; ARGS="--upgrade" takes newer versions
 .PHONY: requirements

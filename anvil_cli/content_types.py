@@ -73,7 +73,7 @@ _EXTENSIONS = {
     "video/x-ms-wmv": ".wmv",
     "video/x-msvideo": ".avi",
 }
-"""The types on which the tables of Python 3.11 to 3.15 disagree, and their extensions."""
+"""The types on which the tables of Python versions disagree, and their extensions."""
 _TYPES = {extension: kind for kind, extensions in _EXTENSIONS.items() for extension in extensions.split()}
 
 

@@ -29,4 +29,4 @@ def can_build_venv() -> bool:
 
 
 if __name__ == "__main__":
-    sys.exit(not (sys.version_info >= (3, 11) and is_optimized() and can_build_venv()))
+    sys.exit(not (sys.version_info >= (3, 14) and is_optimized() and can_build_venv()))

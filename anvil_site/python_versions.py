@@ -1,4 +1,4 @@
-"""Undoes two changes of the standard library, so that a node acts the same on every supported Python.
+"""Undoes two changes of the standard library, which would refuse valid certificates and hide failing drives.
 
 Both also affect the libraries that Anvil uses, so each process makes the adjustment once, at its start.
 """
@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import errno
 import functools
+import ssl
 import stat
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -18,10 +18,8 @@ _ABSENT = (errno.ENOENT, errno.ENOTDIR, errno.EBADF, errno.ELOOP)
 @functools.cache
 def align_standard_library() -> None:
     """Call this before importing aiohttp, which creates its TLS contexts on import."""
-    if sys.version_info >= (3, 13):
-        _keep_certificate_checks()
-    if sys.version_info >= (3, 14):
-        _keep_file_errors()
+    _keep_certificate_checks()
+    _keep_file_errors()
 
 
 def _keep_certificate_checks() -> None:
@@ -31,8 +29,6 @@ def _keep_certificate_checks() -> None:
     `openssl req -x509` creates without a key usage. The other accepts a chain that does not end in a trusted root.
     They add both at once, so code that asks for only one of them still gets it.
     """
-    import ssl  # noqa: PLC0415 - older versions start without it
-
     added, flags = ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN, vars(ssl.SSLContext)["verify_flags"]
 
     def set_flags(context: ssl.SSLContext, value: int) -> None:

@@ -18,7 +18,7 @@ _BUILD_TOOLS = Path(__file__).with_name("build.txt")
 # because build isolation would download unverified tools. Without Cython, pyiceberg needs no C compiler.
 _INSTALL = ("install", "--no-deps", "--no-build-isolation", "--use-pep517", "--progress-bar=off")
 _THIS_PYTHON = f"Python {platform.python_version()} on {platform.machine()} with {platform.libc_ver()[0] or 'musl'}"
-_OTHER_PYTHON = "remove .venv and name another interpreter, as in `make PYTHON=python3.13`"
+_OTHER_PYTHON = "remove .venv and name another interpreter, as in `make PYTHON=python3.14`"
 _INDEX_SETTINGS = "Check the network, and pip's settings for the index, proxy and certificates."
 _CAUSES = {
     r"No space left on device|Disk quota exceeded": "{0}. Free some space here and in the temporary directory.",

@@ -202,7 +202,7 @@ class Http1Protocol(HttpToolsProtocol):
 
     # Input
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes) -> None:  # type: ignore[override]  # Transports pass only bytes.
         self._received_at = self.loop.time()
         while data and not self._ignoring_input:
             data = self._feed_raw_body(data) if self._raw_body_left else self._feed(data)

@@ -90,7 +90,7 @@ def _bases(text: str) -> str:
 
 def _search_filter(placeholders: tuple[str, ...], example: str) -> OptionKind:
     def parse(text: str) -> str:
-        text = TEXT.parse(text if text.startswith("(") else f"({text})")
+        text = str(TEXT.parse(text if text.startswith("(") else f"({text})"))
         depths = list(itertools.accumulate((character == "(") - (character == ")") for character in text))
         if depths[-1] != 0 or 0 in depths[:-1]:
             raise ValueError(f"is not a single filter with balanced parentheses, such as {example}")

@@ -7,31 +7,13 @@ It handles only a running node that responds. The command `healthcheck` handles 
 
 from __future__ import annotations
 
+import json
 import os
+import socket
 import sys
-
-# Importing `json` and `socket` nearly doubles the CPU time of a check. Their C modules are private, so they are used
-# only with the Python version of the container image, which no longer changes them.
-if sys.version_info < (3, 12):
-    import _json
-    import _socket as socket
-else:
-    import json
-    import socket
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Any
 
 _TIMEOUT_SECONDS = 5.0
 _LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - this does not bind
-
-
-class _JsonSettings:
-    strict = True
-    object_hook = object_pairs_hook = None
-    parse_int = int
-    parse_float = parse_constant = float
 
 
 def quick_check() -> int | None:
@@ -40,7 +22,7 @@ def quick_check() -> int | None:
         [address] = _addresses()
         head, _, body = _fetch(address).partition(b"\r\n\r\n")
         status = {b"200": 0, b"503": 1}[head.split()[1]]
-        _read_json(body)
+        json.loads(body)
     except TimeoutError:
         sys.stderr.write(f"anvil: /ready does not answer within {_TIMEOUT_SECONDS:g} s\n")
         return 1
@@ -50,22 +32,13 @@ def quick_check() -> int | None:
     return status
 
 
-def _read_json(data: bytes) -> Any:
-    if sys.version_info >= (3, 12):
-        return json.loads(data)
-    try:
-        return _json.make_scanner(_JsonSettings)(data.decode(), 0)[0]  # type: ignore[arg-type]
-    except (StopIteration, SystemError):  # Without the module, the scanner cannot raise its usual error.
-        raise ValueError("This is not JSON.") from None
-
-
 def _addresses() -> set[str]:
     """Return the API addresses of the running nodes on the storage paths."""
     found = set()
     for path in _storage_paths():
         try:
             with open(os.path.join(path, "run", "node.json"), "rb") as file:
-                node = _read_json(file.read())
+                node = json.loads(file.read())
         except FileNotFoundError:
             continue
         if os.path.exists(f"/proc/{node['pid']}"):
@@ -91,7 +64,7 @@ def _paths_of_server() -> str:
     for directory in (os.path.join(parent, name) for name in os.listdir(parent) if name.startswith("anvil-servers-")):
         for name in (name for name in os.listdir(directory) if name.endswith(".json")):
             with open(os.path.join(directory, name), "rb") as file:
-                found.append(_read_json(file.read())["variables"]["STORAGE_PATH"])
+                found.append(json.loads(file.read())["variables"]["STORAGE_PATH"])
     return ",".join(found)
 
 

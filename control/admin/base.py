@@ -223,7 +223,7 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
         """Do nothing, because the service has already saved all relations."""
 
 
-class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ignore[misc]
+class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):
     """The base class of the console's model admins.
 
     It is read-only unless a subclass sets `add_form_class` or `change_form_class`, or sets `removable` and implements
@@ -235,7 +235,8 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
     removable = False
     deletion_warning = ""
     """The consequences of deleting a row, shown on the confirmation page."""
-    change_form_before_template = "control/admin/form_digest.html"
+    change_form_before_template: Any = "control/admin/form_digest.html"  # Unfold declares these two as None.
+    change_form_outer_before_template: Any = None
     delete_confirmation_template = "control/admin/delete_confirmation.html"
     actions = None  # Bulk actions are disabled, because each change needs its own service call and audit entry.
     list_per_page = 50

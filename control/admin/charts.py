@@ -89,7 +89,7 @@ def _subject_of(row: Any) -> ChartSubject | None:
 class ChartedAdmin:
     """An admin mixin that shows the charts of a tenant or node above its fields."""
 
-    change_form_outer_before_template = "control/admin/charts.html"
+    change_form_outer_before_template: Any = "control/admin/charts.html"
 
     def render_change_form(
         self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any

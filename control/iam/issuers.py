@@ -203,7 +203,8 @@ def _connect(url: SplitResult, thumbprints: Collection[str], *, private: bool) -
         unchecked.check_hostname, unchecked.verify_mode = False, ssl.CERT_NONE
         connection = create(url, unchecked, TIMEOUT_SECONDS)
         connection.connect()
-        chain, wanted = _presented_chain(connection.sock), {thumbprint.lower() for thumbprint in thumbprints}
+        assert isinstance(connection.sock, ssl.SSLSocket)
+        chain, wanted = connection.sock.get_unverified_chain(), {thumbprint.lower() for thumbprint in thumbprints}
         pinned = [certificate for certificate in chain if _thumbprint(certificate) in wanted]
         if pinned and pinned[0] == chain[0]:
             return connection
@@ -217,11 +218,6 @@ def _connect(url: SplitResult, thumbprints: Collection[str], *, private: bool) -
         connection = create(url, anchored, TIMEOUT_SECONDS)
         connection.connect()
     return connection
-
-
-def _presented_chain(tls_socket: Any) -> list[bytes]:
-    """Return the server's certificates in DER, its own first. The method is public only from Python 3.13 on."""
-    return [ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in tls_socket._sslobj.get_unverified_chain() or ()]
 
 
 def _thumbprint(certificate: bytes) -> str:

@@ -72,11 +72,12 @@ def verify(request: WebIdentityRequest, key: jwt.PyJWK | None) -> dict[str, Any]
     """Verify the token and return its claims. Raises `ExpiredToken` or `InvalidToken`."""
     if key is None:
         raise InvalidToken("its issuer has no key of the id that it names")
+    if (algorithm := jwt.get_unverified_header(request.token).get("alg")) not in ALGORITHMS:
+        raise InvalidToken(f"its algorithm is not allowed; use one of {', '.join(ALGORITHMS)}")
     try:
         claims: dict[str, Any] = jwt.decode(
             request.token,
-            key.key,
-            algorithms=list(ALGORITHMS),
+            jwt.Key.load(key.key, algorithm),
             leeway=_LEEWAY_SECONDS,
             options={"require": ["exp", "iss", "sub"], "verify_aud": False},
         )

@@ -66,8 +66,8 @@ def check_all(tenant_id: int, questions: Sequence[CheckRequest]) -> list[Permiss
             found = check_objects(tenant_id, first.subject, refs, first.name, first.context)
         except DomainError as error:
             found = [error] * len(indexes)
-        for number, result in zip(indexes, found, strict=True):
-            results[number] = result
+        for place, number in enumerate(indexes):
+            results[number] = found[place]
     return results
 
 

@@ -97,7 +97,7 @@ def issue_token(secret: str, principal: Principal, scopes: Sequence[Grant], *, n
         **({"key_id": principal.credential_id} if principal.credential_id else {}),
         **({"key_version": principal.secret_version} if principal.secret_version else {}),
     }
-    token = jwt.encode(claims, secret, algorithm=ALGORITHM)
+    token = jwt.encode(claims, jwt.Key.from_secret(secret, ALGORITHM))
     if len(token) > MAX_TOKEN_BYTES:
         reason = f"the token would have {len(token)} bytes, at most {MAX_TOKEN_BYTES}: ask for the scopes you need"
         raise InvalidArgument("scopes", len(scopes), reason)
@@ -114,8 +114,7 @@ def verify_token(secret: str, token: str, *, now: datetime) -> AccessToken:
     try:
         claims: dict[str, Any] = jwt.decode(
             token,
-            secret,
-            algorithms=[ALGORITHM],
+            jwt.Key.from_secret(secret, ALGORITHM),
             options={"require": ["sub", "exp", "iat", "jti"], "verify_exp": False, "verify_iat": False},
         )
     except jwt.InvalidTokenError as error:

@@ -26,7 +26,7 @@ def minio_message(event: JournalEvent, bucket: BucketRecord, attributes: ObjectA
     name = MINIO_EVENT_NAMES[event.kind]
     origin = event.details or {}
     principal, address = origin.get("principal", ""), origin.get("address") or UNKNOWN_ADDRESS
-    record = event_record(event, bucket, "Config") | {
+    record: dict[str, Any] = event_record(event, bucket, "Config") | {
         "eventVersion": "2.0",
         "eventSource": "minio:s3",
         "eventName": name,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
 from dataplane.contracts.objects import ObjectAttributes
 from dataplane.metadata.database.arrays import Int8Array, TextArray
@@ -77,7 +78,7 @@ class NotificationRows(EventRows):
 
         If the journal has not recorded them, they are read from the version, provided that it still exists.
         """
-        rows = [
+        rows: list[tuple[Any, ...]] = [
             (each.id, *each.details["attributes"]) for each in events if each.details and "attributes" in each.details
         ]
         events = [event for event in events if "request_id" not in (event.details or {})]

@@ -71,12 +71,14 @@ class _Model:
         os.environ["ORT_DISABLE_TELEMETRY"] = "1"  # Set this before the import, or ONNX Runtime sends telemetry.
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
         import onnxruntime  # type: ignore[import-untyped]  # noqa: PLC0415  an extra
-        from tokenizers import Tokenizer  # noqa: PLC0415
+        from tokenizers import Tokenizer, Truncation, set_max_threads  # noqa: PLC0415
 
-        self._tokenizer = Tokenizer.from_file(str(folder / _TOKENIZER))
-        self._tokenizer.no_padding()
+        set_max_threads(1)
+        tokenizer = Tokenizer.from_file(folder / _TOKENIZER)
+        tokenizer.padding = None
         lengths = [_settings(folder / name).get(setting) for name, setting in _LENGTHS]
-        self._tokenizer.enable_truncation(int(min([MAX_TOKENS, *filter(None, lengths)])))
+        tokenizer.truncation = Truncation(max_length=int(min([MAX_TOKENS, *filter(None, lengths)])))
+        self._tokenizer = tokenizer.compile()
         self._by_first_token = bool(_settings(folder / _POOLING).get("pooling_mode_cls_token"))
 
         options = onnxruntime.SessionOptions()

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import gzip
+import os
 import platform
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 from deploy.release.processes import NODE_TIMEOUT_SECONDS, run, succeeds, wait_until_ready
@@ -26,7 +28,7 @@ def release_chart(source: Source, work: Path, output: Path) -> str:
 
 def release_deb(source: Source, work: Path, output: Path) -> str:
     scripts = source.directory / "deploy/debian"
-    run(scripts / "build")
+    run(scripts / "build", env={**os.environ, "PYTHON": sys.executable})
     [built] = (source.directory / "dist").glob(f"anvil_{source.version}_*.deb")
     lines = run(scripts / "try", shutil.move(built, output)).splitlines()
     source.check_version(built.name, next((line for line in lines if "(commit " in line), ""))

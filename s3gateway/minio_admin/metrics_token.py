@@ -21,7 +21,8 @@ async def token_credential(directory: Directory, authorization: bytes) -> Creden
         if credential is None:
             raise denied
         with warnings.catch_warnings(action="ignore"):  # Secret keys are shorter than the library recommends for HS512.
-            jwt.decode(token, credential.secret_key, ["HS512"], issuer="prometheus", options={"require": ["exp"]})
+            secret = jwt.Key.from_secret(credential.secret_key, "HS512")
+            jwt.decode(token, secret, issuer="prometheus", options={"require": ["exp"]})
     except (jwt.PyJWTError, RecursionError):
         raise denied from None
     return credential

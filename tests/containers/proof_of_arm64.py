@@ -18,10 +18,10 @@ from tests.containers import images
 from tests.containers.sandbox import ROOT
 
 pytestmark = pytest.mark.timeout(7200)
-_DEBIAN_PACKAGES = "python3,python3-venv,libpython3.11-dev,gcc,libc6-dev,libldap-dev,libsasl2-dev,tzdata,etcd-server"
+_DEBIAN_PACKAGES = "python3,python3-venv,libpython3.14-dev,gcc,libc6-dev,libldap-dev,libsasl2-dev,tzdata,etcd-server"
 _WITHOUT_WHEEL = ("python-etcd", "python-ldap", "ydiff")
 """These have no wheel for any platform. Only python-ldap has C code."""
-_PLATFORMS = [f"--platform=manylinux{name}_aarch64" for name in ("2014", *(f"_2_{n}" for n in range(17, 37)))]
+_PLATFORMS = [f"--platform=manylinux{name}_aarch64" for name in ("2014", *(f"_2_{n}" for n in range(17, 42)))]
 _ENTER = """
     mount -t binfmt_misc binfmt_misc /proc/sys/fs/binfmt_misc
     cat /usr/lib/binfmt.d/qemu-aarch64.conf > /proc/sys/fs/binfmt_misc/register
@@ -49,7 +49,7 @@ def emulate(root: Path, script: str) -> None:
 def unpack_debian(root: Path) -> None:
     """Unpack the packages without running their scripts, which would take long under emulation."""
     flags = ["--foreign", "--arch=arm64", "--variant=minbase", f"--include={_DEBIAN_PACKAGES}"]
-    subprocess.run(["debootstrap", *flags, "bookworm", root], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(["debootstrap", *flags, "forky", root], check=True, stdout=subprocess.DEVNULL)
     for package in root.glob("var/cache/apt/archives/*.deb"):
         content = subprocess.check_output(["dpkg", "--fsys-tarfile", package])
         subprocess.run(
@@ -72,11 +72,11 @@ def pinned_requirements() -> dict[str, str]:
 def test_a_node_passes_its_smoke_test(tmp_path: Path) -> None:
     unpack_debian(root := tmp_path / "root")
     emulate(root, "python3 -m venv --without-pip /venv")
-    packages, pinned = root / "venv/lib/python3.11/site-packages", pinned_requirements()
+    packages, pinned = root / "venv/lib/python3.14/site-packages", pinned_requirements()
     (tmp_path / "sources.txt").write_text("\n".join(pinned.pop(name) for name in _WITHOUT_WHEEL))
     (tmp_path / "wheels.txt").write_text("\n".join(pinned.values()))
     pip = [sys.executable, "-I", "-m", "pip", "--quiet"]  # -I keeps the bytecode beside the sources.
-    wheels = ["--only-binary=:all:", "--python-version=3.11", *_PLATFORMS, f"--target={packages}"]
+    wheels = ["--only-binary=:all:", "--python-version=3.14", *_PLATFORMS, f"--target={packages}"]
     for arguments in (["install", *wheels, "-r", "wheels.txt"], ["download", "--dest=root/sdist", "-r", "sources.txt"]):
         subprocess.run([*pip, *arguments, "--no-deps", "--require-hashes"], cwd=tmp_path, check=True)
     print(f"{len(pinned)} packages have a wheel for ARM64.")

@@ -1,7 +1,7 @@
 """`make serve` and `make test` work in a fresh clone of the last commit, for an ordinary user of a minimal Debian 13.
 
-Each case has one Python, from Debian or conda-forge, and either a C compiler or none. Select some with, for example,
-ARGS="-k 'debian and without'". The system shares this machine's network, in order to reach its package index.
+Each case has one Python, from conda-forge, and either a C compiler or none. Select some with, for example,
+ARGS="-k '3.15 and without'". The system shares this machine's network, in order to reach its package index.
 """
 
 from __future__ import annotations
@@ -19,9 +19,8 @@ from tests.containers.sandbox import ROOT
 from tests.support.ports import free_ports
 
 pytestmark = pytest.mark.timeout(3600)
-_PACKAGES = "ca-certificates,git,make,python3-venv"
-_COMPILER = "gcc,libc6-dev,python3-dev"
-_DEBIANS_VERSION = "3.13"
+_PACKAGES = "ca-certificates,git,make"
+_COMPILER = "gcc,libc6-dev"
 _USER_ID = "1000"
 _INDEX_VARIABLES = ("PIP_INDEX_URL", "http_proxy", "https_proxy", "no_proxy")
 _ENTER = f"""
@@ -71,7 +70,7 @@ def debian(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 
 def run_as_user(root: Path, python: Path, script: str, **variables: str) -> None:
-    """Run a script in the system, with the Python of this prefix first on the PATH if the prefix exists."""
+    """Run a script in the system, with the Python of this prefix first on the PATH."""
     variables |= {name: os.environ[name] for name in _INDEX_VARIABLES if name in os.environ}
     variables |= {"HOME": "/home/user", "PATH": f"{python}/bin:/usr/bin:/bin"}
     namespaces = ["unshare", "--mount", "--pid", "--ipc", "--fork", "--kill-child"]
@@ -79,15 +78,14 @@ def run_as_user(root: Path, python: Path, script: str, **variables: str) -> None
     subprocess.run([*namespaces, "sh", "-ec", _ENTER, root, python, *command], check=True, stdin=subprocess.DEVNULL)
 
 
-@pytest.fixture(params=["debian", "conda-3.11", "conda-3.12", "conda-3.13", "conda-3.14", "conda-3.15"])
+@pytest.fixture(params=["3.14", "3.15"])
 def version(request: pytest.FixtureRequest, debian: Path, tmp_path: Path) -> str:
     """Install the Python in `tmp_path`, clone the repository into a new home, and return the Python's version."""
     home = debian / "home/user"
     shutil.rmtree(home, ignore_errors=True)
     subprocess.run(["git", "clone", "--quiet", "--no-hardlinks", ROOT, home / "anvil"], check=True)
     subprocess.run(["chown", "--recursive", f"{_USER_ID}:{_USER_ID}", home], check=True)
-    if not (number := request.param.partition("-")[2]):
-        return _DEBIANS_VERSION
+    number: str = request.param
     if not shutil.which("micromamba"):
         pytest.skip("It needs micromamba.")
     options = ["--quiet", "--yes", f"--prefix={tmp_path}/python", "--override-channels", "--channel=conda-forge"]

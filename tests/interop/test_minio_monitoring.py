@@ -65,7 +65,7 @@ def test_metrics_need_the_token_of_a_permitted_user(s3_node: S3Node, tmp_path: P
         add_user(root, scrape, scrape | {"Effect": "Deny"}),
     )
     unsigned = [
-        jwt.encode({"sub": key, "iss": "prometheus", "exp": 1 << 33}, "", "none") for key in (root.access_key, "\0")
+        jwt.encode({"sub": key, "iss": "prometheus", "exp": 1 << 33}, None, "none") for key in (root.access_key, "\0")
     ]
     assert {status(token) for token in ("", "a.b.c", *unsigned, *map(token_of, refused))} == {403}
 

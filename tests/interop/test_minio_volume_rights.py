@@ -56,7 +56,7 @@ def volume(original: Volume, tmp_path_factory: pytest.TempPathFactory) -> Volume
 def sign_with_former_password(text: bytes) -> bytes:
     record = json.loads(text)
     claims = jwt.decode(record["credentials"]["sessionToken"], options={"verify_signature": False})
-    record["credentials"]["sessionToken"] = jwt.encode(claims, FORMER_PASSWORD, "HS512")
+    record["credentials"]["sessionToken"] = jwt.encode(claims, jwt.Key.from_secret(FORMER_PASSWORD, "HS512"))
     return json.dumps(record).encode()
 
 

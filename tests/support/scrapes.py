@@ -10,7 +10,9 @@ import requests
 
 def scrape(url: str, access_key: str, secret_key: str) -> str:
     with warnings.catch_warnings(action="ignore"):  # Secret keys are shorter than the library recommends.
-        token = jwt.encode({"sub": access_key, "iss": "prometheus", "exp": 1 << 33}, secret_key, "HS512")
+        token = jwt.encode(
+            {"sub": access_key, "iss": "prometheus", "exp": 1 << 33}, jwt.Key.from_secret(secret_key, "HS512")
+        )
     reply = requests.get(f"{url}/metrics", headers={"Authorization": f"Bearer {token}"}, timeout=60)
     reply.raise_for_status()
     return reply.text

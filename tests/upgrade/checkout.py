@@ -12,6 +12,7 @@ import shutil
 import subprocess
 import sys
 import tarfile
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -73,7 +74,6 @@ def software(version: str) -> Software:
     if not root.exists():
         fresh = CACHE / f"{commit}.{os.getpid()}"
         with tarfile.open(fileobj=io.BytesIO(_git("archive", commit))) as archive:
-            archive.extraction_filter = getattr(tarfile, "data_filter", None)  # Python 3.11.3 and older have none
             archive.extractall(fresh)
         _put(fresh, root)
     found = Software(root, str(_python(root)))
@@ -155,7 +155,10 @@ def _git(*arguments: str) -> bytes:
 
 
 def _python(root: Path) -> Path:
-    """Return an interpreter with the version's pinned dependencies. It is this one only if no pin has changed."""
+    """Return an interpreter with the version's pinned dependencies, and the oldest Python that it supports.
+
+    It is this one only if no pin has changed.
+    """
     files = [Path("requirements") / f"{name}.txt" for name in _REQUIREMENTS]
     files = [file for file in files if (root / file).exists()]
     wanted = [(root / file).read_bytes() for file in files]
@@ -165,7 +168,8 @@ def _python(root: Path) -> Path:
     environment = CACHE / f"packages-{hashlib.sha256(b''.join(wanted)).hexdigest()[:16]}"
     if not environment.exists():
         uv, fresh = Path(sys.executable).with_name("uv"), Path(f"{environment}.{os.getpid()}")
-        subprocess.run([uv, "venv", "--quiet", "--relocatable", "--python", sys.executable, fresh], check=True)
+        oldest = tomllib.loads((root / "pyproject.toml").read_text())["project"]["requires-python"].removeprefix(">=")
+        subprocess.run([uv, "venv", "--quiet", "--relocatable", "--no-project", "--python", oldest, fresh], check=True)
         install = [
             uv,
             "pip",

@@ -63,7 +63,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     def _connect(self, conn_params: dict[str, Any], *, is_brief: bool = False) -> Any:
         if (pool := cast("Any", self).pool) is None:
-            limit = {"connect_timeout": _FIRST_CONNECT_SECONDS} if is_brief else {}
+            limit: dict[str, Any] = {"connect_timeout": _FIRST_CONNECT_SECONDS} if is_brief else {}
             return FailoverConnection.connect(**conn_params | limit)
         pool.open()
         timeout = PATIENCE_SECONDS if is_brief else None

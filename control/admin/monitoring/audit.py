@@ -23,7 +23,7 @@ _LONG_WORD = re.compile(r"(\S{21,})")
 _PIECE = re.compile(r"[^/:@,]{1,20}[/:@,]?|[/:@,]")
 
 
-class DaysFilter(RangeDateFilter):  # type: ignore[misc]
+class DaysFilter(RangeDateFilter):
     """A range of whole days in the browser's time zone. The base class would end it at the last day's first second."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
@@ -31,15 +31,15 @@ class DaysFilter(RangeDateFilter):  # type: ignore[misc]
         self.title = "date"
 
     def queryset(self, request: HttpRequest, queryset: QuerySet[AuditEntry]) -> QuerySet[AuditEntry]:
-        given = (self.used_parameters.get(name) for name in self.expected_parameters())
+        given = (self.used_parameters.get(str(name)) for name in self.expected_parameters())
         try:
-            first, last = (date.fromisoformat(text) if text else None for text in given)
+            first, last = (date.fromisoformat(str(text)) if text else None for text in given)
         except ValueError as error:
             raise IncorrectLookupParameters(error) from error
         return within_days(queryset, first, last)
 
 
-class TenantFilter(TextFilter):  # type: ignore[misc]
+class TenantFilter(TextFilter):
     """A filter by name, because the trail outlives its tenants."""
 
     title = parameter_name = "tenant"

@@ -6,7 +6,7 @@ import asyncio
 import re
 from collections.abc import Collection, Sequence
 from datetime import UTC, datetime
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from anvil.s3.request_signing import Credential
 from control.models import Remote
@@ -33,7 +33,7 @@ class RemoteFault(NamedTuple):
 def probe_webhooks(endpoints: Sequence[WebhookEndpoint], request_id: str) -> list[str]:
     """Send a test event to all endpoints at once. Return the error of each, or "" for a success."""
     event = build_test_event("", datetime.now(UTC), request_id, "")
-    for_brokers = event | {"EventName": event["Event"], "Key": "", "Records": []}
+    for_brokers: dict[str, Any] = event | {"EventName": event["Event"], "Key": "", "Records": []}
 
     async def send(client: WebhookClient, endpoint: WebhookEndpoint) -> str:
         try:

@@ -130,8 +130,8 @@ def finish_switch(bucket: Bucket, pair: StandbyPairRow, origin: AuditOrigin) -> 
         bucket = bucket_phases.lock_bucket(bucket)
         if bucket.term != pair.term:
             return True
-        standby = BucketStandby.objects.filter(pk__in=[pair.pairing]).exclude(phase=StandbyPhase.DROPPING).first()
-        if standby is None:
+        standby = BucketStandby.objects.filter(bucket=bucket).exclude(phase=StandbyPhase.DROPPING).first()
+        if standby is None or standby.pk != pair.pairing:
             with suppress(_Outdated), _changing(pair.pk, pair):
                 StandbyPairRow.objects.filter(pk=pair.pk).update(role=Role.SERVING)
             return False

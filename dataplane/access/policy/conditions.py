@@ -157,7 +157,7 @@ def _number(text: str) -> float:
 
 
 def _portable_time(text: str) -> str:
-    """Make every node read a time as Python 3.11 does. Later versions accept the hour 24 and refuse some fractions."""
+    """Read a time as nodes on Python 3.11 did. Later versions accept the hour 24 and refuse some fractions."""
     if re.search(r"[Tt ]24", text):
         raise ValueError(text)
     text = re.sub(r"([Tt ]\d\d)(:\d\d)?(?=[.,])", lambda found: f"{found[1]}{found[2] or ':00'}:00", text)

@@ -211,19 +211,11 @@ class MetadataPool:
         return await self._take_from_pool(deadline)
 
     async def _take_from_pool(self, deadline: float) -> Connection:
-        task = asyncio.current_task()
-        assert task is not None
-        cancellations = task.cancelling()
         self._waiters += 1
         try:
-            connection = await self._pool.getconn(max(deadline - perf_counter(), MIN_CONNECT_SECONDS))
+            return await self._pool.getconn(max(deadline - perf_counter(), MIN_CONNECT_SECONDS))
         finally:
             self._waiters -= 1
-        # psycopg's pool uses `asyncio.wait_for`, which in Python 3.11 drops a cancellation that comes with the result.
-        if task.cancelling() > cancellations:
-            await self._release(connection)
-            raise asyncio.CancelledError
-        return connection
 
     async def _release(self, connection: Connection) -> None:
         """Hold a connection for the next caller, or return it to psycopg's pool if callers are waiting there.

@@ -22,28 +22,28 @@ class CurrentTransaction(models.Func):
     template = "%(function)s()"
 
 
-class TransactionIdField(models.Field):  # type: ignore[type-arg]
+class TransactionIdField(models.Field):
     """An `xid8` column."""
 
     def db_type(self, connection: Any) -> str:
         return "xid8"
 
 
-class SmallIntegerArrayField(models.Field):  # type: ignore[type-arg]
+class SmallIntegerArrayField(models.Field):
     """A `smallint[]` column, read as a list of int. Django's ArrayField would require `django.contrib.postgres`."""
 
     def db_type(self, connection: Any) -> str:
         return "smallint[]"
 
 
-class RealArrayField(models.Field):  # type: ignore[type-arg]
+class RealArrayField(models.Field):
     """A `real[]` column: an array of single-precision floats. Such data compresses poorly."""
 
     def db_type(self, connection: Any) -> str:
         return "real[]"
 
 
-class KeyField(models.TextField):  # type: ignore[type-arg]
+class KeyField(models.TextField):
     """A text column that sorts by UTF-8 bytes, as S3 lists keys, regardless of the database's locale."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
@@ -56,21 +56,21 @@ class KeyField(models.TextField):  # type: ignore[type-arg]
         return name, path, args, kwargs
 
 
-class TextVectorField(models.Field):  # type: ignore[type-arg]
+class TextVectorField(models.Field):
     """A `tsvector` column."""
 
     def db_type(self, connection: Any) -> str:
         return "tsvector"
 
 
-class KeyArrayField(models.Field):  # type: ignore[type-arg]
+class KeyArrayField(models.Field):
     """A `text[]` column whose elements sort like a `KeyField`."""
 
     def db_type(self, connection: Any) -> str:
         return 'text[] COLLATE "C"'
 
 
-class UuidArrayField(models.Field):  # type: ignore[type-arg]
+class UuidArrayField(models.Field):
     """A `uuid[]` column."""
 
     def db_type(self, connection: Any) -> str:

@@ -5,7 +5,7 @@ import warnings
 
 from dataplane.native.v1 import personaldb_pb2 as dataplane_dot_native_dot_v1_dot_personaldb__pb2
 
-GRPC_GENERATED_VERSION = '1.85.1'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 

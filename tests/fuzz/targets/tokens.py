@@ -82,7 +82,7 @@ def run_token(data: bytes) -> None:
 def _signed(body: bytes) -> str | None:
     try:
         claims = json.loads(body)
-        return jwt.encode(claims, SECRET, algorithm="HS256") if isinstance(claims, dict) else None
+        return jwt.encode(claims, jwt.Key.from_secret(SECRET)) if isinstance(claims, dict) else None
     except (ValueError, TypeError, RecursionError):
         return None
 
@@ -122,11 +122,11 @@ def run_watch_token(data: bytes) -> None:
 def _token_seeds() -> list[bytes]:
     [real] = _real_tokens()
     claims = jwt.decode(real, options={"verify_signature": False})
-    none = jwt.encode(claims, "", algorithm="none")
+    none = jwt.encode(claims, None, algorithm="none")
     return [
         b"\x00" + real.encode(),
         b"\x00" + none.encode(),
-        b"\x00" + jwt.encode(claims, "x" * 64, algorithm="HS512").encode(),
+        b"\x00" + jwt.encode(claims, jwt.Key.from_secret("x" * 64, "HS512")).encode(),
         b"\x01" + json.dumps(claims).encode(),
         b"\x01" + json.dumps(claims | {"scopes": "object.read|x", "sub": "9" * 30}).encode(),
     ]

@@ -15,7 +15,6 @@ import trustme
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
-from anvil_site import python_versions
 from control.iam import issuers
 from control.iam.issuers import IssuerKeys
 from dataplane.errors import IssuerUnreachable
@@ -99,10 +98,8 @@ async def test_a_certificate_of_nobody_needs_its_thumbprint(tmp_path: Path) -> N
     [("localhost", True, True), ("other.test", True, False), ("localhost", False, False)],
 )
 async def test_an_authoritys_thumbprint_covers_only_what_it_signed(
-    tmp_path: Path, host: str, is_signed: bool, is_trusted: bool, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, host: str, is_signed: bool, is_trusted: bool
 ) -> None:
-    monkeypatch.setattr(ssl.SSLContext, "verify_flags", vars(ssl.SSLContext)["verify_flags"])
-    python_versions._keep_certificate_checks()  # A node does this from Python 3.13 on.
     authority = trustme.CA().create_child_ca()
     leaf = (authority if is_signed else trustme.CA()).issue_cert(host)
     chain = (leaf.private_key_pem, leaf.cert_chain_pems[0], authority.cert_pem)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import onnx
 import pytest
-from tokenizers import Tokenizer, models, pre_tokenizers
+from tokenizers import Padding, Tokenizer, models, pre_tokenizers
 
 from anvil_site.checks import check_model
 from anvil_site.configuration.option_sources import load_options
@@ -33,7 +33,7 @@ def folder(tmp_path: Path) -> Path:
     onnx.save(onnx.parser.parse_model(MODEL), folder / "onnx" / "model.onnx")
     tokenizer = Tokenizer(models.WordLevel({"other": 0, "car": 1, "storm": 2}, unk_token="other"))
     tokenizer.pre_tokenizer = pre_tokenizers.Whitespace()
-    tokenizer.enable_padding(length=128)  # as published ones have it
+    tokenizer.padding = Padding(length=128)  # as published ones have it
     tokenizer.save(str(folder / "tokenizer.json"))
     return folder
 

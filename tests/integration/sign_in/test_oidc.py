@@ -98,7 +98,7 @@ def test_a_bad_token_is_refused(issuer: OpenIdIssuer, claims: dict[str, Any], re
 def test_the_token_must_be_signed_by_the_provider(issuer: OpenIdIssuer) -> None:
     assert "bad_signature" in SignIn(issuer, key=rsa.generate_private_key(65537, 2048)).refused()
     issuer.metadata["id_token_signing_alg_values_supported"] = ["RS256", "HS256", "none"]
-    for algorithm, key in (("none", None), ("HS256", "k" * 32)):
+    for algorithm, key in (("none", None), ("HS256", jwt.Key.from_secret("k" * 32))):
         attempt = SignIn(issuer)
         claims = jwt.decode(attempt.tokens["id_token"], options={"verify_signature": False})
         attempt.tokens["id_token"] = jwt.encode(claims, key, algorithm, {"kid": "first"})

@@ -187,7 +187,7 @@ def test_kubernetes_sign_in(vault: VaultServer, token_review: tuple[str, set[str
         "exp": int(time.time()) + 3600,
         "kubernetes.io": pod,
     }
-    old, new = (jwt.encode(claims, ec.generate_private_key(ec.SECP256R1()), "ES256") for _ in range(2))
+    old, new = (jwt.encode(claims, jwt.Key.load(ec.generate_private_key(ec.SECP256R1()), "ES256")) for _ in range(2))
     valid.add(new)
     client = vault.client(
         ANVIL_VAULT_AUTH="kubernetes",

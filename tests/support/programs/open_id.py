@@ -50,7 +50,7 @@ class OpenIdIssuer:
         """`key`: signs it instead of the issuer's own."""
         said = {"iss": self.url, "iat": int(time.time()), "exp": int(time.time()) + lifetime_seconds, **claims}
         headers = {} if key_id is None else {"kid": key_id}
-        return jwt.encode(said, key or self._key, algorithm="RS256", headers=headers)
+        return jwt.encode(said, jwt.Key.load(key or self._key, "RS256"), headers=headers)
 
     def _handler(self) -> type[BaseHTTPRequestHandler]:
         issuer = self

@@ -76,7 +76,7 @@ def make_install(*arguments: str) -> str:
 
 
 def test_a_missing_python() -> None:
-    assert "/nonexistent was not found. Install Python 3.11 or newer" in make_install("PYTHON=/nonexistent")
+    assert "/nonexistent was not found. Install Python 3.14 or newer" in make_install("PYTHON=/nonexistent")
 
 
 def test_an_environment_whose_python_is_gone() -> None:

@@ -133,7 +133,7 @@ class BaseCopy:
         former = [
             each for each in (state.get("sent_hash"), *_earlier_hashes(state)) if each not in (None, payload_hash)
         ]
-        values = {
+        values: dict[str, apsw.SQLiteValue] = {
             "sent_number": number,
             "sent_hash": payload_hash,
             "sent_former": json.dumps(former[:_MAX_EARLIER_SUBMISSIONS]),
@@ -291,8 +291,8 @@ def make_base_copy(path: Path, name: str, group: str, first: ReceivedEntry) -> N
             tables = tables_of(database)
             advance_sequences(database, {name: number for name, number in schema.sequences if name in tables})
         database.execute(_INTERNAL_TABLES)
-        values = {"format": FORMAT, "name": name, "group": group, "schema": schema.document()}
-        database.executemany("INSERT INTO _anvil_state VALUES (?, ?)", list(values.items()))
+        rows: list[tuple[str, apsw.SQLiteValue]] = [("format", FORMAT), ("name", name), ("group", group)]
+        database.executemany("INSERT INTO _anvil_state VALUES (?, ?)", [*rows, ("schema", schema.document())])
         if is_snapshot:
             add_entry(database, first)
 

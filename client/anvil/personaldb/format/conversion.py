@@ -49,7 +49,7 @@ def next_schema(old: SqliteSchema, migration: Migration) -> SqliteSchema:
 
 def renamed_references(old: SqliteSchema, lineage: Lineage) -> tuple[tuple[str, str, str], ...]:
     """Return the declared references under their new names, without those of dropped tables and columns."""
-    names = new_names(lineage) | {("", ""): ("", "")}
+    names: dict[tuple[str, str], tuple[str, str]] = new_names(lineage) | {("", ""): ("", "")}
     return tuple(
         (*names[table, column], names[parent, ""][0])
         for table, column, parent in old.references

@@ -23,6 +23,7 @@ from dataplane.contracts.principals import Grant, Principal
 from dataplane.errors import AccessDenied, InvalidArgument, InvalidToken
 
 SECRET = "a secret of more than thirty-two bytes"
+KEY = jwt.Key.from_secret(SECRET)
 NOW = datetime(2026, 5, 24, 12, 0, 0, 500_000, tzinfo=UTC)
 PHOTOS = Grant("object:*", "photos/*")
 LISTS = Grant("bucket:list", "*")
@@ -34,7 +35,7 @@ def token(*scopes: Grant) -> str:
 
 
 def test_claims() -> None:
-    claims = jwt.decode(token(PHOTOS, LISTS), SECRET, algorithms=["HS256"], options={"verify_exp": False})
+    claims = jwt.decode(token(PHOTOS, LISTS), KEY, options={"verify_exp": False})
     issued = int(NOW.timestamp())
     assert claims == {
         "sub": "42",
@@ -67,20 +68,12 @@ def _unsigned(claims: dict[str, object]) -> str:
         "",
         "a.b.c",
         token()[:-2] + ("AA" if not token().endswith("AA") else "BB"),
-        jwt.encode({"sub": "42"}, SECRET, algorithm="HS256"),
-        jwt.encode({"sub": "1", "exp": 9**12, "iat": 1, "jti": "x"}, SECRET, algorithm="HS256"),
-        jwt.encode(
-            {"sub": "x", "exp": 9**12, "iat": 1, "jti": "x", "tenant_id": 1, "scopes": []}, SECRET, algorithm="HS256"
-        ),
-        jwt.encode(
-            {"sub": "1", "exp": 9**12, "iat": 1, "jti": "x", "tenant_id": 1, "scopes": ["all"]},
-            SECRET,
-            algorithm="HS256",
-        ),
-        jwt.encode(
-            {"sub": "1", "exp": 9**12, "iat": 1, "jti": "x", "tenant_id": 1, "scopes": 5}, SECRET, algorithm="HS256"
-        ),
-        jwt.encode({"sub": "1"}, SECRET * 2, algorithm="HS512"),
+        jwt.encode({"sub": "42"}, KEY),
+        jwt.encode({"sub": "1", "exp": 9**12, "iat": 1, "jti": "x"}, KEY),
+        jwt.encode({"sub": "x", "exp": 9**12, "iat": 1, "jti": "x", "tenant_id": 1, "scopes": []}, KEY),
+        jwt.encode({"sub": "1", "exp": 9**12, "iat": 1, "jti": "x", "tenant_id": 1, "scopes": ["all"]}, KEY),
+        jwt.encode({"sub": "1", "exp": 9**12, "iat": 1, "jti": "x", "tenant_id": 1, "scopes": 5}, KEY),
+        jwt.encode({"sub": "1"}, jwt.Key.from_secret(SECRET * 2, "HS512")),
         _unsigned({"sub": "1", "exp": 9**12, "iat": 1, "jti": "x", "tenant_id": 1, "scopes": ["*|*"]}),
         "x" * 10_000,
     ],
