@@ -263,7 +263,7 @@ def past_time(text: str) -> datetime:
             moment = now - timedelta(seconds=parse_duration(text))
         else:
             moment = datetime.fromisoformat(text).astimezone(UTC)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         raise argparse.ArgumentTypeError(
             f"{text!r} is not a time: write 30m, 2h, 7d, 2026-01-31T12:00 or 2026-01-31T11:00Z"
         ) from None

@@ -11,7 +11,7 @@ import signal
 import sys
 from argparse import ArgumentParser, Namespace, _SubParsersAction
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from anvil.s3.errors import EXIT_FAILURE, CommandFailed
 from anvil_cli.arguments import parser
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 
 INTERRUPTED = 128 + signal.SIGINT
 _JOBS = 4
-_Command = TypeVar("_Command")
 PIPE_CLOSED = 128 + signal.SIGPIPE
 
 
@@ -115,7 +114,7 @@ def _run(arguments: Namespace, others: Completions) -> int:
     return status or (EXIT_FAILURE if output.has_failed else 0)
 
 
-def _with_gc_enabled(command: _Command) -> _Command:
+def _with_gc_enabled[Command](command: Command) -> Command:
     """Enable garbage collection now that `command` is imported, and return it.
 
     Imports leave no garbage, so the objects created so far are excluded from collection.

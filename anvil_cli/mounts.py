@@ -35,7 +35,7 @@ def refuse_mounted_object(store: S3Client, path: str, remote: RemoteLocation, *,
     file = Path(path)
     try:
         status = file.stat()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return
     if not stat.S_ISREG(status.st_mode) or not _fuse_names(status.st_dev):
         return
@@ -93,7 +93,7 @@ def _looks_identical(store: S3Client, file: TreeEntry, place: ObjectPath) -> boo
     """Compare the size and the time, which a mount takes from the object's metadata or else from its date."""
     try:
         found, description = store.head(place)
-    except (NotFoundError, UnicodeEncodeError):
+    except NotFoundError, UnicodeEncodeError:
         return False
     except S3ResponseError as error:
         if not _is_denied(error):

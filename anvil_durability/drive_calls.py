@@ -13,11 +13,9 @@ import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future, wait
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from dataplane.runtime.drive_thread import start_drive_call
-
-T = TypeVar("T")
 
 TIMEOUT_SECONDS = 5.0
 START_TIMEOUT_SECONDS = 30.0
@@ -35,7 +33,7 @@ class DriveTimeout(OSError):
         super().__init__(errno.ETIMEDOUT, "the drive does not respond")
 
 
-class DriveCall(Generic[T]):
+class DriveCall[T]:
     """A call of `function(path)` that starts immediately in a background thread."""
 
     def __init__(self, path: Path, function: Callable[[Path], T]) -> None:
@@ -61,7 +59,7 @@ class DriveCall(Generic[T]):
             return error
 
 
-def call_on_drives(
+def call_on_drives[T](
     paths: Iterable[Path], function: Callable[[Path], T], timeout_seconds: float = TIMEOUT_SECONDS
 ) -> dict[Path, T | OSError]:
     """Call `function` for all paths in parallel, and return each result or OSError by path."""
@@ -70,7 +68,7 @@ def call_on_drives(
     return {path: call.outcome(deadline - time.monotonic()) for path, call in calls.items()}
 
 
-def call_on_drive(path: Path, function: Callable[[Path], T], timeout_seconds: float = TIMEOUT_SECONDS) -> T:
+def call_on_drive[T](path: Path, function: Callable[[Path], T], timeout_seconds: float = TIMEOUT_SECONDS) -> T:
     """Return `function(path)`. Raises its OSError, or `DriveTimeout`."""
     outcome = DriveCall(path, function).outcome(timeout_seconds)
     if isinstance(outcome, OSError):

@@ -57,7 +57,7 @@ class SendBuffer:
             room: int = capacity - queued
             if self._limits:
                 room = min(room, self._socket_bytes - _unsent_in_socket(connection))
-        except (OSError, struct.error):
+        except OSError, struct.error:
             return 0
         return max(0, room - room // _OVERHEAD_SHARE)
 

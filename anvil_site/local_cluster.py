@@ -131,7 +131,7 @@ class LocalClusterNode:
         try:
             connection.request("GET", "/ready")
             return connection.getresponse().status == 200
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
         finally:
             connection.close()

@@ -102,7 +102,7 @@ def parse_paths(text: str) -> list[Path]:
     entries = filter(None, map(str.strip, text.split(",")))
     try:
         return [Path(path).expanduser().absolute() for entry in entries for path in expand_path_ranges(entry)]
-    except (ValueError, RuntimeError):
+    except ValueError, RuntimeError:
         return []
 
 

@@ -27,7 +27,7 @@ def _checkout_commit(root: Path) -> str:
     command = [*git, "status", "--porcelain=v2", "--branch", "--untracked-files=no"]
     try:
         lines = subprocess.run(command, capture_output=True, check=True).stdout.decode(errors="replace").splitlines()  # noqa: S603
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return UNKNOWN
     [commit] = (line.removeprefix(_BRANCH_HEADER) for line in lines if line.startswith(_BRANCH_HEADER))
     if commit == "(initial)":

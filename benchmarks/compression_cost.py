@@ -122,7 +122,7 @@ def compare(servers: Sequence[Server], name: str, folder: Path, options: argpars
                 samples[server.target.name, setting].append(values)
     for labels, rounds in samples.items():
         medians = map(statistics.median, zip(*rounds, strict=True))
-        print("|", " | ".join((name, *labels, *map(format, medians, COLUMNS.values()))), "|", flush=True)
+        print("|", " | ".join((name, *labels, *map(format, medians, COLUMNS.values(), strict=True))), "|", flush=True)
 
 
 def main() -> None:

@@ -40,5 +40,5 @@ def parse_form_time(text: str, zone: str) -> datetime:
 def _zone(name: str) -> tzinfo:
     try:
         return UTC if name in ("", "UTC") else ZoneInfo(name[:64])
-    except (KeyError, OSError, TypeError):
+    except KeyError, OSError, TypeError:
         raise ValueError(f"{name[:64]!r} is not a time zone") from None

@@ -279,7 +279,7 @@ class Pipeline:
         try:
             default = await self._default_cors_headers(context)
             return default or reply_headers(context.request, await self._cors_rules(context))
-        except (DomainError, S3Error):
+        except DomainError, S3Error:
             return []  # Send the response anyway; it may be reporting the same failure.
 
     async def _default_cors_headers(self, context: RequestContext) -> list[Header]:

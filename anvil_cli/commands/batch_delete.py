@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
@@ -16,14 +16,12 @@ from anvil_cli.session import CommandSession
 from anvil_cli.transfers.local_files import file_version
 from anvil_cli.tree_diff import TreeEntry
 
-Item = TypeVar("Item")
-
 CHANGED: Final = "it was kept because it has changed since it was listed: run the command again"
 _CONDITION_REFUSED: Final = ("AccessDenied", "InvalidArgument", "InvalidRequest", "MalformedXML", "NotImplemented")
 """Errors that the condition of a delete can cause: AWS also requires s3:GetObject for it, and some stores reject it."""
 
 
-def batches(items: Iterable[Item], size: int) -> Iterator[list[Item]]:
+def batches[Item](items: Iterable[Item], size: int) -> Iterator[list[Item]]:
     rest = iter(items)
     while batch := list(islice(rest, size)):
         yield batch

@@ -97,7 +97,7 @@ class Copier:
         """Report an error as a failure of `source`, unless it concerns the whole command."""
         try:
             yield
-        except (FatalError, BrokenPipeError):
+        except FatalError, BrokenPipeError:
             raise
         except (OSError, CommandFailed) as error:
             self.has_failed = True

@@ -69,7 +69,7 @@ class VolumeRemoval:
         for drive in self._drives:
             try:
                 batch = json.loads((drive / SYSTEM_DIRECTORY / REMOVAL_FILE).read_bytes())
-            except (FileNotFoundError, ValueError):
+            except FileNotFoundError, ValueError:
                 continue
             if batch["format"] == _FORMAT and batch["activity"] == self._volume.opened_at_activity:
                 for key in batch["keys"]:

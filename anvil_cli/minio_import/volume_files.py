@@ -46,7 +46,7 @@ def files_of_key(drives: VolumeDrives, place: ObjectPath, versions: Mapping[str,
             return []
         found = file_at(f"{drive}/{place}")
         return [found] if found else []
-    except (OSError, UnreadableData):
+    except OSError, UnreadableData:
         return []
 
 

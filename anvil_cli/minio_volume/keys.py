@@ -45,7 +45,7 @@ class MinioSecrets:
         name, _, encoded = kms_secret_key.partition(":")
         try:
             key = base64.b64decode(encoded, validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             key = b""
         if kms_secret_key and len(key) != _KEY_BYTES:
             raise UsageError(f"{KMS_VARIABLE} must be a name, a colon and 32 bytes in Base64; use MinIO's value")

@@ -182,7 +182,7 @@ def _inline_places(values: msgpack.Unpacker) -> dict[str, tuple[int, int]]:
             name, length = values.unpack(), len(values.unpack())
             require(len(name) <= len(str(UUID(int=0))))
             places[name] = (_HEADER_BYTES + values.tell() - length, length)
-    except (TypeError, ValueError, msgpack.UnpackException):
+    except TypeError, ValueError, msgpack.UnpackException:
         pass
     return places
 

@@ -167,5 +167,5 @@ class _VolumeReader:
         sizes, (_, checksums) = self.content.part_sizes, self.content.checksums()
         if max(sizes) > _MAX_PART_BYTES:
             return None
-        spans = map(PartRange, range(1, len(sizes) + 1), accumulate(sizes, initial=0), sizes)
+        spans = map(PartRange, range(1, len(sizes) + 1), accumulate(sizes, initial=0), sizes, strict=False)
         return [SourcePart(span, checksums[index] if checksums else None) for index, span in enumerate(spans)]

@@ -40,7 +40,7 @@ def follow_events(
                     _raise_unless_temporary(event.data)
                     break
                 yield event
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             pass
         time.sleep(RETRY_DELAYS_SECONDS[min(failures, len(RETRY_DELAYS_SECONDS) - 1)])
         failures += 1

@@ -30,7 +30,7 @@ class ClusterStores:
     transport: ShardTransport
     tiers: TierStore
 
-    def read_content(self, blob: BlobRecord) -> AsyncGenerator[bytes, None]:
+    def read_content(self, blob: BlobRecord) -> AsyncGenerator[bytes]:
         """Yield a blob's encrypted segments. Raises `TooFewFragmentsError` or `TierUnavailable`."""
         return self.tiers.segments(blob) if blob.is_remote else read_content(self.transport, blob)
 

@@ -123,7 +123,7 @@ def _read_owner(target: BackupTarget) -> _Owner | None:
                 f"{_FORMAT}. Use the version of Anvil that wrote it, or another place."
             )
         return _Owner(str(fields["deployment"]), str(fields["region"]), list(fields["adopted"]))
-    except (DamagedFile, ValueError, KeyError, TypeError):
+    except DamagedFile, ValueError, KeyError, TypeError:
         return None
 
 

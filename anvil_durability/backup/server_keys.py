@@ -29,7 +29,7 @@ def first_unusable_key(
     for key_id, sealed in check_values.items():
         try:
             ring.open(key_id, bytes.fromhex(sealed), _context(backup_id))
-        except (DecryptionError, EncryptionKeyMissing):
+        except DecryptionError, EncryptionKeyMissing:
             return key_id
     return None
 

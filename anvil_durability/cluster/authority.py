@@ -153,6 +153,6 @@ def _is_endorsed(pem: str, endorsement: str, predecessor: str) -> bool:
         return False
     try:
         key.verify(bytes.fromhex(endorsement), _ENDORSEMENT_CONTEXT + pem.encode(), ec.ECDSA(SHA256()))
-    except (InvalidSignature, ValueError):
+    except InvalidSignature, ValueError:
         return False
     return True

@@ -116,7 +116,7 @@ def remaining_validity(path: Path) -> timedelta:
     """Return how long a certificate remains valid, or zero if it is missing, damaged, expired or not yet valid."""
     try:
         certificate = load_certificate(path)
-    except (FileNotFoundError, ClusterError):
+    except FileNotFoundError, ClusterError:
         return timedelta(0)
     now = datetime.now(UTC)
     is_valid = certificate.not_valid_before_utc <= now <= certificate.not_valid_after_utc

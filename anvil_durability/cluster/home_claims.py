@@ -48,7 +48,7 @@ def load_peers(layout: StorageLayout) -> list[Peer]:
     try:
         found = json.loads(ClusterFiles(layout).peers.read_bytes())
         return [Peer(cluster, Member(**member), key, has_database) for cluster, member, key, has_database in found]
-    except (FileNotFoundError, ValueError, TypeError):
+    except FileNotFoundError, ValueError, TypeError:
         return []
 
 

@@ -223,7 +223,7 @@ def load_membership(layout: StorageLayout) -> MembershipRecord | None:
     path = ClusterFiles(layout).record
     try:
         return decode_membership(path.read_bytes(), path)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
 
 

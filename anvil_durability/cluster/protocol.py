@@ -167,7 +167,7 @@ class EnrollmentServer(socketserver.ThreadingTCPServer):
             logger.warning("An enrollment request was refused", extra={"client": client, "reason": str(error)})
             code = next(code for code, kind in _ERRORS.items() if isinstance(error, kind))
             return {"error": code, "message": str(error)}
-        except (KeyError, TypeError, ValueError, OverflowError, RecursionError):
+        except KeyError, TypeError, ValueError, OverflowError, RecursionError:
             return {"error": "refused", "message": "The enrollment request is malformed."}
 
 

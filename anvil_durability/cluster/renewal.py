@@ -119,7 +119,7 @@ def explain_refusal(layout: StorageLayout, members: Iterable[Member]) -> str:
             current = offered_authority(response, known)
         except MemberRemoved as error:
             return str(error)
-        except (ClusterError, OSError):
+        except ClusterError, OSError:
             return ""
         return "" if current.trusted[0] in known.trusted and known.trusted[0] in current.trusted else _MISSED_ROTATION
 

@@ -56,7 +56,7 @@ class Revocations:
                 return cls()
             removed = {name: RemovedMember(**each) for name, each in found["removed"].items()}
             return cls(removed, found["member_keys"], found.get("guest_clusters", []))
-        except (FileNotFoundError, ValueError, KeyError, TypeError, AttributeError):
+        except FileNotFoundError, ValueError, KeyError, TypeError, AttributeError:
             return cls()
 
     def save(self, files: ClusterFiles) -> None:

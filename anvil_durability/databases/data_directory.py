@@ -78,7 +78,7 @@ def _restore_entry(directory: Path, name: str, account: UnixAccount | None) -> N
     is_directory = name in _EMPTY_DIRECTORIES
     try:
         create_empty_entry(directory, f"data/{name}", account, is_directory=is_directory)
-    except (NotADirectoryError, FileExistsError):
+    except NotADirectoryError, FileExistsError:
         raise EmbeddedPostgresError(
             f"The empty {'directory' if is_directory else 'file'} {directory / 'data' / name} is missing, and its path "
             f"may lead out of the store. Create it yourself, with the owner of {directory}."

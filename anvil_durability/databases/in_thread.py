@@ -5,14 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
 from django.db import close_old_connections
 
-Result = TypeVar("Result")
 
-
-async def in_thread(call: Callable[..., Result], *arguments: object) -> Result:
+async def in_thread[Result](call: Callable[..., Result], *arguments: object) -> Result:
     def guarded() -> Result:
         close_old_connections()
         try:
@@ -23,7 +20,7 @@ async def in_thread(call: Callable[..., Result], *arguments: object) -> Result:
     return await asyncio.to_thread(guarded)
 
 
-async def in_thread_to_end(call: Callable[..., Result], *arguments: object) -> Result:
+async def in_thread_to_end[Result](call: Callable[..., Result], *arguments: object) -> Result:
     """Run a call in a thread, and let it end before a cancellation propagates.
 
     Use this if the call shares a connection with its caller. The caller's rollback would otherwise undo the first half

@@ -122,7 +122,7 @@ def _read_inventory(data: Path, control: _Control) -> dict[str, int] | None:
         is_newer = inventory.get("system") == control.system_identifier and inventory["checkpoint"] > control.checkpoint
     except FileNotFoundError:
         return None
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise PartialCopy(f"{data / INVENTORY_FILE} is truncated or damaged") from None
     if is_newer and _has_linear_history(data, control):
         raise PartialCopy(f"{data / CONTROL_FILE} is older than other files, so two copies have been mixed")

@@ -530,7 +530,7 @@ def _default_socket_dir(directory: Path) -> Path:
 def _read_pid(path: Path) -> int | None:
     try:
         return int(path.read_text().splitlines()[0])
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return None
 
 

@@ -30,7 +30,7 @@ class WalActivity:
                 return True
             self._watched = self._paths_to_watch()
             times = [path.stat().st_mtime_ns for path in self._watched]
-        except (OSError, ValueError):  # A WAL file was removed concurrently, or there is none.
+        except OSError, ValueError:  # A WAL file was removed concurrently, or there is none.
             self._watched = []
             return False
         self._mtimes = times if max(times) + MIN_MTIME_AGE_NS < time.time_ns() else []

@@ -47,11 +47,11 @@ class _BackupContent:
     def __init__(self, target: BackupTarget) -> None:
         self._target = target
 
-    async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes, None]:
+    async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes]:
         for position in range(start, stop, _READ_BYTES):
             yield await asyncio.to_thread(self._read, blob, position, min(stop, position + _READ_BYTES))
 
-    def segments(self, blob: BlobRecord, first: int, stop: int) -> AsyncGenerator[bytes, None]:
+    def segments(self, blob: BlobRecord, first: int, stop: int) -> AsyncGenerator[bytes]:
         return read_segments(self.read, blob, first, stop)
 
     def verify(self, version: ObjectVersion) -> None:
@@ -77,5 +77,5 @@ class _BackupReader(ShardReader):
         super().__init__(transport, envelope)
         self._content = content
 
-    def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+    def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview]:
         return read_copy(self._content, self.envelope, blob, start, stop)

@@ -131,7 +131,7 @@ class ExportFolder:
         try:
             (probe / name).touch(exist_ok=False)
             return os.listdir(probe) == [name]
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
         finally:
             shutil.rmtree(probe)

@@ -103,7 +103,7 @@ class SourceObjects:
         key, version_text = target_name(bucket.name, link.key, link.user_metadata)
         try:
             target = await self.open(bucket, key, version_text and parse_version_id(version_text))
-        except (NoSuchKey, NoSuchVersion, MarkerNotAllowed):
+        except NoSuchKey, NoSuchVersion, MarkerNotAllowed:
             raise BrokenLink(link.key, key, "does not exist") from None
         if is_link(target):
             raise BrokenLink(link.key, key, "is a link itself")

@@ -48,7 +48,7 @@ def hold_if_needed(
     """
     try:
         version, target = data_version(layout.postgres), selected_version()
-    except (EmbeddedPostgresError, OSError):
+    except EmbeddedPostgresError, OSError:
         return "", {}  # The agent reports unusable programs, and replaces an unreadable copy.
     is_fenced = _fence_file(layout).exists()
     if version is None or (version == target and not is_fenced):

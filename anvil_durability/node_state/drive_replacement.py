@@ -55,7 +55,7 @@ def adopt_empty_volume(path: Path, store_id: str) -> None:
 def _adopt(path: Path, store_id: str) -> bool:
     try:
         recreate_store(path, store_id)
-    except (DirectoryNotEmptyError, NotAStore):
+    except DirectoryNotEmptyError, NotAStore:
         return False
     logger.warning("Empty drive replaces a store", extra={"path": str(path), "store_id": store_id})
     return True
@@ -97,6 +97,6 @@ def _read_mounts(layout: StorageLayout) -> Sequence[str]:
     """Return the recorded mount points. A damaged file counts as empty, which leaves replacement to an operator."""
     try:
         document = json.loads(layout.known_mounts.read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return []
     return sorted(str(path) for path in document) if isinstance(document, list) else []

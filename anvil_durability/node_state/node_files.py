@@ -84,7 +84,7 @@ def _is_same_key(first: bytes, second: bytes, options: DurabilityOptions) -> boo
     texts = {content.strip().decode(errors="replace") for content in (first, second)}
     try:
         return len(texts) == 1 or len({options.open_key(t).hex() if ":" in t else t.lower() for t in texts}) == 1
-    except (VaultUnavailable, ValueError):
+    except VaultUnavailable, ValueError:
         return False
 
 

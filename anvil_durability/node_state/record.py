@@ -108,7 +108,7 @@ def decode_record(content: bytes, path: Path) -> NodeRecord | None:
         document = json.loads(content)
         if document.pop("checksum") != _checksum(document):
             return None
-    except (ValueError, KeyError, AttributeError, TypeError, RecursionError):
+    except ValueError, KeyError, AttributeError, TypeError, RecursionError:
         return None
     if (found := document.pop("format", None)) not in (FORMAT, CLUSTER_FORMAT):
         raise StorageError(

@@ -107,7 +107,7 @@ def _decrypt(contents: Sequence[bytes], node_id: str) -> NodeFiles | None:
         shares = zip(*(_blocks(base64.b64decode(document["share"])) for document in documents), strict=True)
         key = b"".join(Shamir.combine(list(zip(indexes, block, strict=True)), False) for block in shares)
         plain = AESGCM(key).decrypt(_NONCE, base64.b64decode(documents[0]["files"]), node_id.encode())
-    except (ValueError, KeyError, TypeError, InvalidTag):
+    except ValueError, KeyError, TypeError, InvalidTag:
         return None
     return {name: base64.b64decode(content) for name, content in json.loads(plain).items()}
 

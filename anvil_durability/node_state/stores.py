@@ -65,7 +65,7 @@ def stored_node_id(layout: StorageLayout) -> str | None:
     """Return the id of the node whose identity is in `layout`, or None if there is no readable one."""
     try:
         key = load_pem_private_key(layout.identity.read_bytes(), password=None)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return format_node_id(NodeKey(key).id) if isinstance(key, Ed25519PrivateKey) else None
 

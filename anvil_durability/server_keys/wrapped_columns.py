@@ -134,7 +134,7 @@ class WrappedTable:
                     continue
                 try:
                     changes.append((row.pk, getattr(row, column.name), column.rewrap(ring, row)))
-                except (DecryptionError, EncryptionKeyMissing):
+                except DecryptionError, EncryptionKeyMissing:
                     result.unreadable[key_id] += 1
                     result.unreadable_row = f"{self.name} {row.pk}"
             if changes:

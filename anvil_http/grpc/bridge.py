@@ -206,9 +206,9 @@ class ProxiedCall:
             await stream.wait_gone()
         except grpc_wire.GrpcStatusError as refusal:
             self.refuse(refusal)
-        except (ClientGone, asyncio.CancelledError):
+        except ClientGone, asyncio.CancelledError:
             call.cancel()
-        except (grpc.aio.AioRpcError, asyncio.InvalidStateError, cygrpc.InternalError):
+        except grpc.aio.AioRpcError, asyncio.InvalidStateError, cygrpc.InternalError:
             await self._expect_status()
         else:
             if stream.gone:

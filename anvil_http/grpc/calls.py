@@ -326,7 +326,7 @@ class DirectCall:
                 await self._send_all(replies)
         except grpc.aio.AbortError:
             pass
-        except (ClientGone, grpc_wire.GrpcStatusError, WrongRegion):
+        except ClientGone, grpc_wire.GrpcStatusError, WrongRegion:
             raise
         except Exception as error:
             logger.exception("A gRPC method failed", extra={"method": stream.head.raw_path.decode("latin-1")})
@@ -354,7 +354,7 @@ class DirectCall:
         self.first_message = message
         return message if decode is None else decode(message)
 
-    async def _send_all(self, replies: AsyncGenerator[Any, None]) -> None:
+    async def _send_all(self, replies: AsyncGenerator[Any]) -> None:
         async with contextlib.aclosing(replies):
             async for reply in replies:
                 await self.send(reply)

@@ -200,7 +200,7 @@ def parse(text: str) -> Entry:
         raise Mistake(mark.line + 1 if mark else 1, f"This is not valid YAML: {problem}.") from None
     except yaml.reader.ReaderError as error:
         raise Mistake(text.count("\n", 0, error.position) + 1, "The line has a control character.") from None
-    except (RecursionError, ValueError, OverflowError):
+    except RecursionError, ValueError, OverflowError:
         raise Mistake(1, "The file is nested too deeply, or has an invalid escape sequence.") from None
     if root is None:
         raise Mistake(1, "The file is empty. It should begin with `tenants:`.")

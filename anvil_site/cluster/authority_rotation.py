@@ -56,7 +56,7 @@ class AuthorityRotation:
                 continue
             except ClusterUnavailable as error:
                 reason = str(error)
-            except (db.OperationalError, db.InterfaceError):
+            except db.OperationalError, db.InterfaceError:
                 reason = "The cluster's database is unavailable."
                 db.connections.close_all()
             if time.monotonic() >= deadline:

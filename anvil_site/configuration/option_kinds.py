@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlsplit
 
 from environ import Env
@@ -23,7 +23,6 @@ from gossip.addresses import parse_cluster_address
 
 OptionParser = Callable[[str], Any]
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
-_N = TypeVar("_N", int, float)
 
 _HOST_NAME = re.compile(r"(?=.{1,253}$)[a-z0-9_]([a-z0-9_-]{0,62})(\.[a-z0-9_]([a-z0-9_-]{0,62}))*\.?", re.IGNORECASE)
 _REGION = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
@@ -110,7 +109,7 @@ def list_of(kind: OptionKind) -> OptionKind:
     return OptionKind(f"comma-separated list of {kind.name}", parse, many=True)
 
 
-def _check_range(value: _N, minimum: _N, maximum: _N, show: Callable[[_N], str]) -> _N:
+def _check_range[N: (int, float)](value: N, minimum: N, maximum: N, show: Callable[[N], str]) -> N:
     if not minimum <= value <= maximum:
         raise ValueError(f"is not between {show(minimum)} and {show(maximum)}")
     return value

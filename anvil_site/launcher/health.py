@@ -26,7 +26,7 @@ def quick_check() -> int | None:
     except TimeoutError:
         sys.stderr.write(f"anvil: /ready does not answer within {_TIMEOUT_SECONDS:g} s\n")
         return 1
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return None
     sys.stdout.write(body.decode())
     return status

@@ -8,7 +8,7 @@ import asyncio
 import os
 from argparse import ArgumentParser
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from django.core.management.base import CommandError
 
@@ -17,8 +17,6 @@ from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from control.backup_destination import BackupDestination
 from control.management.output import EXIT_FAILURE, ControlCommand
 from dataplane.runtime.sizes import format_size
-
-Result = TypeVar("Result")
 
 PROGRESS_SECONDS = 0.5
 
@@ -84,7 +82,7 @@ def location_from_argument(text: str) -> BackupDestination:
         raise CommandError(str(error), returncode=error.status) from error
 
 
-def run_with_progress(work: Coroutine[Any, Any, Result], progress: BackupProgress) -> Result:
+def run_with_progress[Result](work: Coroutine[Any, Any, Result], progress: BackupProgress) -> Result:
     """Run `work` in a new event loop and display its progress. Raise `CommandError` on a backup or cluster failure."""
     from anvil_site.management.verification import progress_line
     from dataplane.errors import DomainError

@@ -106,7 +106,7 @@ class LocalKeys:
             self._layout = find_layout(options.storage_paths)
             self._recorded = read_recorded_options(self._layout)
             self._file_key = parse_server_key(self._layout.secret_encryption_key.read_text())
-        except (StorageError, OSError, ValueError):
+        except StorageError, OSError, ValueError:
             pass  # This machine has no key file, or this account cannot read it.
         if options.secret_encryption_key is None:
             if self._layout is None or self._file_key is None or not options.embedded_database:

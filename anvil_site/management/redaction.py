@@ -48,7 +48,7 @@ def redact_log_line(line: str, store_paths: Collection[str]) -> str:
     """Return a log line without user data. If the line is not JSON, only its message is retained."""
     try:
         event = json.loads(line[max(line.find("{"), 0) :])  # journalctl puts its own prefix before the JSON object.
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         event = None
     if not isinstance(event, dict) or not {"timestamp", "level", "message"} <= event.keys():
         start = found[0] if (found := _TEXT_LINE_START.match(line)) else ""

@@ -37,7 +37,7 @@ async def visible_names(
         request = S3Request.from_scope(scope)
         async with asyncio.timeout(LOOKUP_TIMEOUT_SECONDS):
             principal = (await token_credential(directory, request.headers.get(b"authorization", b""))).principal
-    except (S3Error, DomainError, TimeoutError):
+    except S3Error, DomainError, TimeoutError:
         return NO_NAMES
     if principal.tenant_name != (options.operator_tenant or DEFAULT_TENANT):
         return NO_NAMES

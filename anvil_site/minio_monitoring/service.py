@@ -74,7 +74,7 @@ class MonitoringService:
         if not allows_admin_call(principal, action, (), request.values, on_own_account=False):
             raise AccessDenied(f"Access Denied. The caller's policies must allow {action}.")
 
-    async def respond(self, request: MinioAdminRequest) -> bytes | AsyncGenerator[bytes, None]:
+    async def respond(self, request: MinioAdminRequest) -> bytes | AsyncGenerator[bytes]:
         self.authorize(request)
         if request.method == "POST":
             return json.dumps(await self._threads.submit(lambda: read_cluster().heal_status())).encode()
@@ -82,7 +82,7 @@ class MonitoringService:
 
     async def _stream(
         self, open_feed: Callable[..., TraceFeed | LogFeed], query: dict[str, str]
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         if self._streams >= MAX_STREAMS or self._is_stopping():
             raise Overloaded("The number of trace and log streams")
         self._streams += 1

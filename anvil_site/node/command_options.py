@@ -111,7 +111,7 @@ def inherit_node_options(command: str, environ: Mapping[str, str]) -> InheritedO
     try:
         options = load_options(environ)
         survey = survey_for_command(options.storage_paths)
-    except (InvalidOptions, StorageError):
+    except InvalidOptions, StorageError:
         return InheritedOptions()
     inherited, layout = InheritedOptions(), StorageLayout(survey.primary or options.storage_paths[0])
     if len(survey.paths) > len(options.storage_paths):

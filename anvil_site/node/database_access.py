@@ -238,7 +238,7 @@ def _members(layout: StorageLayout) -> MembershipView | None:
     try:
         node = read_running_node(layout)
         return fetch_view(feed_path(node.socket_dir), MEMBERSHIP_TIMEOUT_SECONDS) if node.cluster_addresses else None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

@@ -84,7 +84,7 @@ async def _region(options: Options, own: LocalTransport, stack: AsyncExitStack) 
         if not node.cluster_addresses:
             return None
         view = await asyncio.to_thread(fetch_view, feed_path(node.socket_dir), MEMBERSHIP_TIMEOUT_SECONDS)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     region = region_transport(await stack.enter_async_context(open_secrets(options, node)), node, own)
     if region is not None:
@@ -127,7 +127,7 @@ def _store_id(path: Path) -> str:
         return read_identity(path).id
     except PermissionError as error:
         raise StoreNotReadable(f"{path} cannot be read: run the command as the account that runs the node.") from error
-    except (NotAStore, OSError):
+    except NotAStore, OSError:
         return ""
 
 
@@ -142,5 +142,5 @@ def _known_stores(layout: StorageLayout) -> dict[str, str]:
     """Return the node's recorded store ids by path, which identify stores whose drive is unavailable."""
     try:
         return {str(path): str(store_id) for path, store_id in json.loads(layout.known_stores.read_bytes()).items()}
-    except (OSError, ValueError, AttributeError):
+    except OSError, ValueError, AttributeError:
         return {}

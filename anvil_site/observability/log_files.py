@@ -37,7 +37,7 @@ def has_files(directory: Path) -> bool:
     """Return whether there is anything to read or rotate."""
     try:
         return any(directory.iterdir())
-    except (FileNotFoundError, NotADirectoryError, PermissionError):
+    except FileNotFoundError, NotADirectoryError, PermissionError:
         return False
 
 

@@ -101,7 +101,7 @@ class BoundedQueueHandler(logging.Handler):
             try:
                 self._stream.write(f"{line}\n")  # A single write keeps lines from different processes apart.
                 self._stream.flush()
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 # The reader is gone and the error cannot be reported, so keep draining the queue.
                 continue
 

@@ -92,7 +92,7 @@ def _read(pid: int) -> _Process | None:
         _, resident, shared, *_ = Path(f"/proc/{pid}/statm").read_text().split()
         fields = _stat_fields(pid)
         name = Path(f"/proc/{pid}/comm").read_text().strip()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return _Process(
         name,

@@ -169,7 +169,7 @@ class ClusterMemberStorage(MemberStorage):
             with open_connection(self.database_url(REGIONAL_DATABASE)) as regional:
                 regional.autocommit = True
                 return not tables_with_rows(regional, (LEASE,)) or is_in_progress(regional)
-        except (BackupFailed, psycopg.OperationalError):
+        except BackupFailed, psycopg.OperationalError:
             return True
 
 

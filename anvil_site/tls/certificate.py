@@ -58,7 +58,7 @@ def load_certificate(pair: KeyPair) -> ServerCertificate:
 
     try:
         leaf, names = x509.load_pem_x509_certificates(pair.chain.encode())[0], certificate_names(pair.chain)
-    except (ValueError, x509.InvalidVersion, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
+    except ValueError, x509.InvalidVersion, x509.DuplicateExtension, x509.UnsupportedGeneralNameType:
         raise TlsFileError(f"{pair.chain_path} contains a damaged certificate. Replace the file.") from None
     return ServerCertificate(pair, _context(pair), names, leaf.not_valid_before_utc, leaf.not_valid_after_utc)
 

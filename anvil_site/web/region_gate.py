@@ -48,7 +48,7 @@ class RegionGate(MiddlewareMixin):
         try:
             unreached = region_copies.await_delivery(region, _DELIVERY_SECONDS)
             names, warnings = [each.name for each in unreached], list(map(str, unreached))
-        except (DatabaseError, InterfaceError):  # The change is saved, and the response may hold a new secret.
+        except DatabaseError, InterfaceError:  # The change is saved, and the response may hold a new secret.
             names, warnings = ["*"], ["The change is saved, but it is not known whether it has reached all regions."]
         if names:
             response[UNREACHED_HEADER] = ", ".join(names)

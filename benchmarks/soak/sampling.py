@@ -196,7 +196,7 @@ def _process(pid: int) -> Process | None:
         name = Path(f"/proc/{pid}/comm").read_text().strip()
         descriptors = len(os.listdir(f"/proc/{pid}/fd"))
         fields = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
     if "VmRSS" not in fields:  # The process is a zombie.
         return None
@@ -212,7 +212,7 @@ def _children(pid: int) -> list[int]:
             for task in os.listdir(f"/proc/{pid}/task")
             for child in Path(f"/proc/{pid}/task/{task}/children").read_text().split()
         ]
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return []
 
 

@@ -169,7 +169,7 @@ class SettingsView(BucketView):
             return "" if request.POST.get("what") == DELETION else submitted
         try:
             return str(self.tab.write(self._apply_form(request, submitted)))
-        except (UnreadableDocument, DomainError):
+        except UnreadableDocument, DomainError:
             return submitted
 
     def _apply_form(self, request: HttpRequest, base: str) -> Element:

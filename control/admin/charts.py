@@ -108,7 +108,7 @@ def _panel(request: HttpRequest, find: Any) -> dict[str, Any]:
         if subject is None:
             return {}
         history = history_of(subject.name, SPANS.get(request.GET.get("span", "")), now)
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         return {"charts_silent": True}
     span = history.span
     _add_current_usage(history, subject, now)

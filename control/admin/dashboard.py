@@ -93,7 +93,7 @@ def _restore_notices(region: str) -> list[str]:
     """Return what a start from a copy or from an older database has left for the operator to do."""
     try:
         return list(filter(None, [unclaimed_buckets.problem(region), copy_pause.problem(region)]))
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         return []
 
 
@@ -111,7 +111,7 @@ def _usage_totals(rows: QuerySet[BucketUsageRow]) -> dict[str, int] | None:
     """Return the total versions and bytes of the usage rows, or None if the regional database is unavailable."""
     try:
         usage = rows.aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         return None
     return {name: value or 0 for name, value in usage.items()}
 

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import ExitStack
-from typing import TypeVar
 
 from django.db import InterfaceError, OperationalError, connections, transaction
 
-Result = TypeVar("Result")
 
-
-def rehearse(change: Callable[[], Result]) -> Result | None:
+def rehearse[Result](change: Callable[[], Result]) -> Result | None:
     """Return the result of `change`, or raise its error. It must have no effect outside Django's databases.
 
     Return None without running it if a database is unreachable, because revoking access must not depend on both.
@@ -21,6 +18,6 @@ def rehearse(change: Callable[[], Result]) -> Result | None:
             for alias in connections:
                 stack.enter_context(transaction.atomic(using=alias))
                 stack.callback(transaction.set_rollback, True, using=alias)
-        except (OperationalError, InterfaceError):
+        except OperationalError, InterfaceError:
             return None
         return change()

@@ -49,7 +49,7 @@ def format_tenant_usage(tenant: Tenant) -> str | None:
     try:
         usage = usage_rows(bucket_ids).aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
         vectors = VectorIndexRow.objects.filter(bucket__tenant_id=tenant.pk).aggregate(bytes=Sum("stored_bytes"))
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         logger.warning(USAGE_UNAVAILABLE, exc_info=True)
         return None
     versions = format_with_quota(count_label(usage["versions"] or 0, "version"), tenant.quota_objects, "{:,}".format)

@@ -5,11 +5,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from itertools import islice
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from dataplane.errors import MetadataUnavailable, Overloaded
-
-V = TypeVar("V")
 
 BATCH_SIZE: Final = 64
 CONCURRENT_BATCHES: Final = 2
@@ -17,7 +15,7 @@ MAX_WAITING_KEYS: Final = 4096
 """This exceeds the number of requests that a worker admits by default, all of which can miss after a failover."""
 
 
-class BatchLoader(Generic[V]):
+class BatchLoader[V]:
     """Loads keys in batches. A key joins only a batch that has not been sent, so its result is current.
 
     `load` omits keys that do not exist, and returns an exception in place of a value that it cannot build.

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from django.db.models import Q
 
@@ -25,8 +25,6 @@ from dataplane.contracts.identity import PrincipalKind, ServiceAccount
 from dataplane.contracts.principals import ADMINISTRATOR, Credential, Grant, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import NoSuchResource
-
-V = TypeVar("V")
 
 _OWNER_COLUMNS: Final = f"""
     owner.id, owner.name, owner.path, owner.tags::json, owner.tenant_id, tenant.name AS tenant_name, tenant.quota_bytes,
@@ -166,7 +164,7 @@ def _row(query: KeyedQuery, what: str, key: str) -> Any:
     return row
 
 
-def _build_enabled(rows: Mapping[str, Any], build: Callable[[Any], V]) -> dict[str, V | Exception]:
+def _build_enabled[V](rows: Mapping[str, Any], build: Callable[[Any], V]) -> dict[str, V | Exception]:
     """Convert the enabled rows. An error, such as a secret that cannot be decrypted, affects only its own key."""
     built: dict[str, V | Exception] = {}
     for key, row in rows.items():

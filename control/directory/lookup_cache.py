@@ -13,18 +13,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from dataplane.runtime.clock import uptime
 from dataplane.runtime.sized_cache import SizedCache
-
-V = TypeVar("V")
 
 MISSING_KEYS_BYTES = 512 << 10
 UNCONFIRMED_SECONDS: Final = 1.0
 
 
-class _Lookup(Generic[V]):
+class _Lookup[V]:
     __slots__ = ("future", "outdated", "started")
 
     def __init__(self, future: asyncio.Future[V | None], started: float) -> None:
@@ -33,7 +31,7 @@ class _Lookup(Generic[V]):
         self.outdated = False
 
 
-class LookupCache(Generic[V]):
+class LookupCache[V]:
     """A read-through cache.
 
     `start(key)` begins a lookup and returns a future, which resolves to None if the key does not exist. Caches with

@@ -54,7 +54,7 @@ class OrmThreadPool:
         self._unfinished -= 1
 
 
-def _in_orm_thread(function: Callable[..., R], arguments: tuple[object, ...], *, repeatable: bool) -> R:
+def _in_orm_thread[R](function: Callable[..., R], arguments: tuple[object, ...], *, repeatable: bool) -> R:
     close_old_connections()
     try:
         try:
@@ -75,7 +75,7 @@ def _in_orm_thread(function: Callable[..., R], arguments: tuple[object, ...], *,
         close_old_connections()
 
 
-def _call_and_secure(function: Callable[..., R], arguments: tuple[object, ...]) -> R:
+def _call_and_secure[R](function: Callable[..., R], arguments: tuple[object, ...]) -> R:
     try:
         result = function(*arguments)
     except Refused:

@@ -282,7 +282,7 @@ def _read_marker(marker: str) -> ListingPosition:
         key, last = json.loads(decode_url_safe(marker))
         if isinstance(key, str) and isinstance(last, int) and "\0" not in key and 0 <= last < 2**63:
             return key, last
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         pass
     raise InvalidArgument("marker", marker[:64], "it is none that a listing gave out.")
 

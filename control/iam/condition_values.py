@@ -85,5 +85,5 @@ def _resource(call: IamCall) -> Resource | None:
                 return provider_of(call)
             case _:
                 return None
-    except (InvalidArgument, NoSuchResource):
+    except InvalidArgument, NoSuchResource:
         return None

@@ -19,7 +19,7 @@ import time
 from collections.abc import Collection, Mapping
 from functools import partial
 from http.client import HTTPConnection, HTTPException
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from urllib.parse import SplitResult, urlsplit
 
 import jwt
@@ -30,7 +30,6 @@ from dataplane.net.public_addresses import PrivateAddressError
 from dataplane.net.trust_store import client_context
 from dataplane.runtime.system_limits.thread_pool import ThreadPool
 
-Kept = TypeVar("Kept")
 IssuerCacheKey = tuple[str, frozenset[str]]
 """The cache key: an issuer and the thumbprints that a tenant trusts.
 
@@ -124,7 +123,7 @@ def _reason(error: BaseException | None) -> str:
     return f"{type(error).__name__}: {error}"[:200]
 
 
-def _cache_put(cached: dict[IssuerCacheKey, tuple[float, Kept]], source: IssuerCacheKey, value: Kept) -> None:
+def _cache_put[Kept](cached: dict[IssuerCacheKey, tuple[float, Kept]], source: IssuerCacheKey, value: Kept) -> None:
     if len(cached) >= CAPACITY:
         cached.clear()
     cached[source] = (time.monotonic(), value)

@@ -162,7 +162,7 @@ def true_or_false(text: str) -> bool:
 def _system_user() -> str:
     try:
         return getpass.getuser()
-    except (KeyError, OSError):  # A container's user may have no name.
+    except KeyError, OSError:  # A container's user may have no name.
         return f"uid {os.getuid()}"
 
 

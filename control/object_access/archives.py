@@ -80,7 +80,7 @@ def check_object(objects: BucketClient, entry: Entry, offset: int, deadline: flo
 
 def stream_archive(
     objects: BucketClient, entries: Iterable[Entry], base: str, *, skip_unreadable: bool
-) -> Generator[bytes, None, None]:
+) -> Generator[bytes]:
     """Yield a ZIP archive of the entries, which are in key order, with names relative to the folder `base`."""
     with (
         SpooledTemporaryFile(_SPOOL_BYTES, dir=temporary_directory()) as directory,

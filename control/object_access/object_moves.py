@@ -186,7 +186,7 @@ class ObjectMover:
                     return begun._replace(copied_bytes=start)
             body = protocol.complete_upload_body((part.number, part.etag, {}) for part in parts)
             self._write("POST", new_key, upload, condition, body)
-        except (GatewayError, S3ResponseError):
+        except GatewayError, S3ResponseError:
             self.abandon(new_key, begun.upload_id)
             raise
         return None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from control.relations import schemas
 from control.relations.bucket_relations import inherited_from
@@ -42,7 +42,7 @@ MAX_CANDIDATES: Final = 100_000
 MAX_ATTEMPTS: Final = 5
 """The maximum number of attempts when the schema changes during a check."""
 
-CheckTarget: TypeAlias = tuple[ObjectRef, str]
+type CheckTarget = tuple[ObjectRef, str]
 """An object, and a relation or permission on it."""
 
 
@@ -332,7 +332,7 @@ def _conditions_without_context(schema: Schema) -> CaveatEvaluator:
     def certain(relationship: Relationship) -> PermissionResult:
         try:
             return met(relationship)
-        except (ImportError, InvalidArgument):
+        except ImportError, InvalidArgument:
             return PermissionResult(None)
 
     return certain

@@ -114,7 +114,7 @@ def problems(tenant: Tenant | None = None) -> list[str]:
 def _failing_tiers(tenant: Tenant) -> list[TierRow]:
     try:
         unavailable = [tier for tier in TierRow.objects.exclude(problem="") if tiers.is_unavailable(tier)]
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         return []
     return [
         tier for tier in unavailable if tenant.buckets.filter(name__in=tiers.buckets_with_rules(tier.name)).exists()

@@ -262,7 +262,7 @@ def _normalize(name: str) -> str:
     """Return a DN in lowercase, with uniform spacing and escaping. Other text is only converted to lowercase."""
     try:
         return str(ldap.dn.dn2str(ldap.dn.str2dn(name))).lower()
-    except (ldap.DECODING_ERROR, ValueError):
+    except ldap.DECODING_ERROR, ValueError:
         return name.lower()
 
 

@@ -33,7 +33,7 @@ def attach_usage(rows: Iterable[Bucket]) -> None:
     local = {row.pk: row for row in rows if row.region.name == get_deployment().regional.region}
     try:
         usage = BucketUsageRow.objects.in_bulk(list(local))
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         logger.warning(USAGE_UNAVAILABLE, exc_info=True)
         return
     for bucket_id, row in local.items():
@@ -49,7 +49,7 @@ def attach_upload_bytes(rows: Iterable[Bucket]) -> None:
     uploads = UploadRow.objects.filter(bucket_id__in=local, completed=None).values_list("bucket_id")
     try:
         sizes = dict(uploads.annotate(total=Sum(Subquery(parts.values("total")))))
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         logger.warning(USAGE_UNAVAILABLE, exc_info=True)
         return
     for bucket_id, row in local.items():
@@ -65,7 +65,7 @@ def attach_object_counts(rows: Iterable[Bucket]) -> None:
         small = [row.pk for row, total in totals.items() if row.pk in versioned and total <= MAX_COUNTED_VERSIONS]
         current = ObjectVersionRow.objects.filter(bucket_id__in=small, is_current=True, delete_marker=False)
         counts = dict.fromkeys(small, 0) | dict(current.values_list("bucket_id").annotate(Count("id")))
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         logger.warning(USAGE_UNAVAILABLE, exc_info=True)
         return
     for row, total in totals.items():
@@ -83,7 +83,7 @@ def attach_savings(rows: Iterable[Bucket]) -> None:
     local = {row.pk: row for row in rows if row.region.name == deployment.regional.region}
     try:
         saved = dict(CompressionSavingRow.objects.filter(pk__in=local).values_list("pk", "saved_bytes"))
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         logger.warning(USAGE_UNAVAILABLE, exc_info=True)
         return
     for bucket_id, row in local.items():

@@ -87,7 +87,7 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
         packed = decode_url_safe(token)
         boundary = 1 + packed[0]
         opened = key_ring.open(packed[1:boundary].decode(), packed[boundary:], _CONTEXT)
-    except (ValueError, IndexError, DecryptionError, EncryptionKeyMissing):
+    except ValueError, IndexError, DecryptionError, EncryptionKeyMissing:
         raise InvalidToken("it was not issued by this store") from None
     payload: dict[str, Any] = json.loads(zlib.decompressobj().decompress(opened, _MAX_PLAIN_BYTES))
     return SessionClaims(

@@ -47,7 +47,7 @@ class MinioMonitoring(Protocol):
 
     def authorize(self, request: MinioAdminRequest) -> None: ...
 
-    async def respond(self, request: MinioAdminRequest) -> bytes | AsyncGenerator[bytes, None]:
+    async def respond(self, request: MinioAdminRequest) -> bytes | AsyncGenerator[bytes]:
         """Authorize a call and return its body. A stream first yields an empty piece, unless it fails to start."""
 
 

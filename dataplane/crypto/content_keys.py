@@ -60,7 +60,7 @@ class ContentKeys:
     def can_open(self, key: Encryption) -> bool:
         try:
             self.cipher(key)
-        except (EncryptionKeyMissing, DecryptionError):
+        except EncryptionKeyMissing, DecryptionError:
             return False
         return True
 

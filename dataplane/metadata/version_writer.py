@@ -14,7 +14,6 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import TypeVar
 from weakref import WeakValueDictionary
 
 from dataplane.contracts.buckets import BucketRecord
@@ -45,7 +44,6 @@ DELETE_CONCURRENCY = 256
 SLOTS_PER_KEY = 2
 """The most transaction slots that the changes of one key take: one statement runs, and the next waits for its lock."""
 
-Change = TypeVar("Change", Put, Delete)
 DeleteOutcomes = dict[int, DeleteResult | DomainError]
 
 
@@ -197,7 +195,7 @@ class VersionWriter:
             self._versioned_buckets.put(bucket.id, True)
 
 
-def _deferring(
+def _deferring[Change: (Put, Delete)](
     decide: Callable[[Sequence[Change]], Awaitable[list[Decision]]],
 ) -> Callable[[Sequence[Change]], Awaitable[list[Decision | None]]]:
     """Wrap `decide` to return None for a deferred change, and for all changes of a batch that a conflict rolls back."""

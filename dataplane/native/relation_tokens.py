@@ -42,7 +42,7 @@ def decode_zed_token(token: ZedToken) -> ChangeLogPosition:
         moment = ChangeLogPosition(epoch, int(number), _UNIX_EPOCH + timedelta(seconds=int(seconds)))
         if version == _VERSION and 0 <= moment.number <= _MAX_NUMBER:
             return moment
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         pass
     shown = token.token[:100]
     raise InvalidArgument("token", shown, "pass one that a reply of this store brought, and none of an older version")

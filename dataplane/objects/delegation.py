@@ -49,7 +49,7 @@ class Delegate(Protocol):
         """
         ...
 
-    def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+    def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview]:
         """Yield the bytes [start, stop) of a version that this delegate opened."""
         ...
 

@@ -58,7 +58,7 @@ class Download:
 
     def __init__(
         self,
-        read: Callable[[ObjectVersion, int, int, OnMove], AsyncGenerator[bytes | memoryview, None]],
+        read: Callable[[ObjectVersion, int, int, OnMove], AsyncGenerator[bytes | memoryview]],
         long_reads: LongReadTracker,
         version: ObjectVersion,
         wanted: range,
@@ -76,7 +76,7 @@ class Download:
         """Returns the bytes that a bandwidth limit lets through without a long wait."""
         blob = version.packed.pack if version.packed else version.blob
         self._is_remote = blob.is_remote if blob else any(part.blob.is_remote for part in version.parts)
-        self._pieces: AsyncGenerator[bytes | memoryview, None] | None = None
+        self._pieces: AsyncGenerator[bytes | memoryview] | None = None
         self._unsent = _EMPTY
         self._window_end = wanted.start
         self._pinned_for = 0

@@ -102,7 +102,7 @@ class GetService:
         assert version.packed is not None and version.packed.original_blob_id is None
         try:
             return replace(version, inline=await read_packed(self._shards, version.packed), packed=None)
-        except (ObjectDamaged, ReadTimedOut):
+        except ObjectDamaged, ReadTimedOut:
             if (moved := await self._moved(version) or await self._relocated(version)) is None:
                 raise
             return await self.unpack(moved)
@@ -147,7 +147,7 @@ class GetService:
 
     async def read(
         self, version: ObjectVersion, start: int, stop: int, on_move: OnMove | None = None
-    ) -> AsyncGenerator[bytes | memoryview, None]:
+    ) -> AsyncGenerator[bytes | memoryview]:
         """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment, block or packed body.
 
         Close the iterator if it is not read to the end. Raises `ObjectDamaged`, `EncryptionKeyMissing` or
@@ -182,7 +182,7 @@ class GetService:
             return
         except DamagedBlockError as error:
             raise _damaged_block(version, error) from error
-        except (ObjectDamaged, ReadTimedOut):
+        except ObjectDamaged, ReadTimedOut:
             if (moved := await self._moved(version) or await self._relocated(version)) is None:
                 raise
         finally:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import AsyncIterator, Collection
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ListedObject, ObjectPage
 from dataplane.metadata.listings.key_ranges import NO_KEYS, KeyRange, KeyRanges, difference, union
 from dataplane.ports import ObjectLister
 
-Paths: TypeAlias = tuple[Collection[str], Collection[str]]
+type Paths = tuple[Collection[str], Collection[str]]
 """Prefixes and keys."""
 _MIN_PAGE: Final = 100
 """The smallest page that is read where hidden keys have to be skipped."""

@@ -44,7 +44,7 @@ class ObjectReader:
 
     def read(
         self, version: ObjectVersion, start: int, stop: int, on_move: OnMove | None = None
-    ) -> AsyncGenerator[bytes | memoryview, None]:
+    ) -> AsyncGenerator[bytes | memoryview]:
         """Yield the verified plaintext bytes [start, stop) of an opened version, in pieces of at most one segment.
 
         Close the iterator with `aclose` if it is not read to the end. Release each piece before requesting the next, so

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from dataplane.errors import OperationAborted
 
 MAX_ATTEMPTS: Final = 100
 
-Found = TypeVar("Found")
-Result = TypeVar("Result")
 
-
-async def change_latest(
+async def change_latest[Found, Result](
     found: Found, change: Callable[[Found], Awaitable[Result]], find_again: Callable[[], Awaitable[Found]]
 ) -> Result:
     """Apply `change` to `found` or, if that is outdated, to its replacement, which `find_again` must authorize."""

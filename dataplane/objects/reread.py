@@ -89,7 +89,7 @@ class RereadBody:
 
     def __init__(
         self,
-        read: Callable[[], AsyncGenerator[bytes | memoryview, None]],
+        read: Callable[[], AsyncGenerator[bytes | memoryview]],
         length: int,
         algorithm: ChecksumAlgorithm | None,
     ) -> None:

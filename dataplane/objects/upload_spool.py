@@ -13,7 +13,7 @@ import asyncio
 import logging
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import IO, Final, TypeAlias
+from typing import IO, Final
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -32,7 +32,7 @@ SPARE_BYTES: Final = 64 << 20
 """The space that spool files leave for the shards of uploads that are complete."""
 _NONCE_BYTES: Final = 12
 
-ChooseDrive: TypeAlias = Callable[[int], Awaitable[tuple[DriveExecutor, StoreFiles]]]
+type ChooseDrive = Callable[[int], Awaitable[tuple[DriveExecutor, StoreFiles]]]
 """Returns a working drive and a store on it that has this many bytes free. Raises `ShardFailure` if there is none."""
 
 

@@ -23,7 +23,7 @@ class Distribution(NamedTuple):
 
     def after_losing(self, stores_per_node: Iterable[int]) -> Distribution:
         """Return the worst case after some nodes have lost the given numbers of stores."""
-        lost = sum(map(min, self.per_node, sorted(stores_per_node, reverse=True)))
+        lost = sum(map(min, self.per_node, sorted(stores_per_node, reverse=True), strict=False))
         return Distribution(self.spare - lost, self.per_node)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Final, TypeAlias
+from typing import Final
 
 from dataplane.relations import ELLIPSIS
 from dataplane.relations.relationship import WILDCARD_ID
@@ -73,7 +73,7 @@ class Self:
     """The object itself, as a subject."""
 
 
-Expression: TypeAlias = RelationRef | Arrow | Union | Intersection | Exclusion | Nil | Self
+type Expression = RelationRef | Arrow | Union | Intersection | Exclusion | Nil | Self
 
 
 @dataclass(frozen=True, slots=True)

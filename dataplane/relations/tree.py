@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import TypeAlias
 
 from dataplane.errors import OverLimit
 from dataplane.relations.evaluate import MAX_DEPTH, RelationshipSet
@@ -34,7 +33,7 @@ class Leaf:
     subjects: Sequence[Subject]
 
 
-ExpansionTree: TypeAlias = Branch | Leaf
+type ExpansionTree = Branch | Leaf
 
 
 def expand(schema: Schema, facts: RelationshipSet, ref: ObjectRef, name: str, *, depth: int = 0) -> ExpansionTree:

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from dataplane.access.mandates import owner_mandate, read_mandate
 from dataplane.contracts.buckets import BucketRecord
@@ -15,9 +15,6 @@ from dataplane.objects.delegation import Delegate, DelegateFactory
 from dataplane.objects.reader import ObjectReader
 from dataplane.replication.remote_target import RemoteBucket
 from dataplane.replication.rules import ReplicationConfig, ReplicationRule
-
-Key = TypeVar("Key", bound=Hashable)
-Value = TypeVar("Value")
 
 
 class ReplicatedBuckets(Protocol):
@@ -76,7 +73,7 @@ class BucketContext:
         return await self._delegate(None)
 
 
-def _coalesced(load: Callable[[Key], Awaitable[Value]]) -> Callable[[Key], Awaitable[Value]]:
+def _coalesced[Key: Hashable, Value](load: Callable[[Key], Awaitable[Value]]) -> Callable[[Key], Awaitable[Value]]:
     async def load_distinct(keys: Sequence[Key]) -> list[Value | BaseException]:
         distinct = list(set(keys))
         found = dict(zip(distinct, await asyncio.gather(*map(load, distinct), return_exceptions=True), strict=True))

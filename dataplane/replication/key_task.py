@@ -150,7 +150,7 @@ class KeyReplication:
         else:
             try:
                 source = await delegate.open_original(self._bucket, self._key, row.version_id)
-            except (NoSuchKey, NoSuchVersion):
+            except NoSuchKey, NoSuchVersion:
                 return  # It was deleted meanwhile.
         is_replicated, former = partial(self._is_replicated, rule), record.state.replicas.get(rule.destination)
         attempt = ReplicationAttempt(self._bucket, self._key, row, source, delegate, record, is_replicated)
@@ -184,7 +184,7 @@ class KeyReplication:
     async def _is_replicated(self, rule: ReplicationRule, key: str, version_id: str | None) -> bool:
         try:
             found = await self._context.objects.head(self._bucket, key, version_id)
-        except (NotFound, MarkerNotAllowed):
+        except NotFound, MarkerNotAllowed:
             return False
         rules = self._replication.rules_for(key, found.written, found.tags)
         return found.seal is None and any(each.destination == rule.destination for each in rules)

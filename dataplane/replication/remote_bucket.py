@@ -218,7 +218,7 @@ def _parse_attributes(headers: Mapping[str, str]) -> ReplicaAttributes:
     try:
         until = datetime.fromisoformat(headers["x-amz-object-lock-retain-until-date"]).astimezone(UTC)
         retention = Retention(LockMode(headers["x-amz-object-lock-mode"]), until)
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         retention = None
     tags = "" if headers.get("x-amz-tagging-count", "0") == "0" else "unknown"
     return ReplicaAttributes(headers.get("x-amz-object-lock-legal-hold") == "ON", retention, tags=tags)

@@ -5,12 +5,9 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import TypeVar
-
-Result = TypeVar("Result")
 
 
-def start_drive_call(name: str, call: Callable[[], Result]) -> Future[Result]:
+def start_drive_call[Result](name: str, call: Callable[[], Result]) -> Future[Result]:
     """Start `call` in a daemon thread. Unlike a pool's thread, it delays neither other calls nor the shutdown."""
     future: Future[Result] = Future()
     future.set_running_or_notify_cancel()

@@ -8,18 +8,15 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from typing import Any, Final, ParamSpec, TypeVar, cast
+from typing import Any, Final, cast
 
 from dataplane.runtime.sized_cache import SizedCache
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 PARSED_DOCUMENTS: Final[SizedCache[Any]] = SizedCache(4 << 20)
 """A worker sets the capacity according to its node's memory."""
 
 
-def cached_parser(parse: Callable[P, R]) -> Callable[P, R]:
+def cached_parser[**P, R](parse: Callable[P, R]) -> Callable[P, R]:
     """Cache the immutable results of a pure function. Errors and None are not cached."""
 
     @functools.wraps(parse)

@@ -49,7 +49,7 @@ class PieceBuffer:
         return self.pop(self.size)
 
 
-async def in_blocks(pieces: AsyncGenerator[bytes, None], block_bytes: int) -> AsyncGenerator[bytes, None]:
+async def in_blocks(pieces: AsyncGenerator[bytes], block_bytes: int) -> AsyncGenerator[bytes]:
     """Yield a stream in blocks, of which the last may be shorter. Closing the result closes `pieces`."""
     buffer = PieceBuffer()
     async with aclosing(pieces):

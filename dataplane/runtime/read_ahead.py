@@ -52,7 +52,7 @@ class ReadAhead:
         segment_bytes: int,
         sizer: SpanSizer,
         window_bytes: Callable[[], int] = lambda: 0,
-    ) -> AsyncGenerator[tuple[Sequence[Segment], Result], None]:
+    ) -> AsyncGenerator[tuple[Sequence[Segment], Result]]:
         """Split the segments into spans and yield each with the result of `read`, while the following ones are read.
 
         A span counts against the memory limit until it has been consumed, and takes at most half of the free memory.
@@ -89,7 +89,7 @@ class ReadAhead:
         self._on_change(segments)
 
 
-async def _cancel_all(pending: deque[tuple[Sequence[Segment], asyncio.Future[Result]]]) -> None:
+async def _cancel_all[Segment, Result](pending: deque[tuple[Sequence[Segment], asyncio.Future[Result]]]) -> None:
     """Cancel and remove the reads. A failed one would otherwise form a cycle with its traceback and keep its data."""
     tasks = [task for _, task in pending]
     pending.clear()

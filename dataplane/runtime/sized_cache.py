@@ -11,9 +11,7 @@ from collections import OrderedDict
 from collections.abc import Hashable
 from dataclasses import dataclass
 from types import BuiltinFunctionType, FunctionType, ModuleType, NoneType
-from typing import Any, Final, Generic, TypeVar
-
-V = TypeVar("V")
+from typing import Any, Final
 
 _RECORD_BYTES: Final = 200
 """The memory that the cache itself needs for an entry or a shared part."""
@@ -34,14 +32,14 @@ def register_constants(*values: object) -> None:
 
 
 @dataclass(slots=True)
-class _Entry(Generic[V]):
+class _Entry[V]:
     value: V
     size_bytes: int
     parts: tuple[object, ...]
     groups: tuple[str, ...]
 
 
-class SizedCache(Generic[V]):
+class SizedCache[V]:
     """A thread-safe cache of immutable data. The newest entry is kept even if it alone exceeds the capacity.
 
     An entry can belong to groups, such as its tenant. Removing a group takes time only for its own entries.

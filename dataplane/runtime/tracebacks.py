@@ -7,12 +7,8 @@ away.
 
 from __future__ import annotations
 
-from typing import TypeVar
 
-Error = TypeVar("Error", bound=BaseException)
-
-
-def drop_tracebacks(error: Error) -> Error:
+def drop_tracebacks[Error: BaseException](error: Error) -> Error:
     """Remove the tracebacks of an exception and its causes, and return the exception."""
     pending: list[BaseException | None] = [error]
     seen: set[int] = set()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from time import monotonic
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from dataplane.runtime.budget import ByteBudget
 
@@ -18,7 +18,7 @@ TURN_SECONDS: Final = 1.0
 IDLE_SHARE: Final = 7
 """Waiting transfers that are expensive to suspend may keep 1/`IDLE_SHARE` of the budget in total."""
 
-Suspend: TypeAlias = Callable[[], Coroutine[Any, Any, None]]
+type Suspend = Callable[[], Coroutine[Any, Any, None]]
 """Frees a transfer's buffers and releases its reservation, if it can."""
 
 

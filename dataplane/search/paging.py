@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from dataplane.access.policy.scope import ANY_KEY, KeyScope
 from dataplane.contracts.objects import ObjectVersion
@@ -21,7 +21,7 @@ from dataplane.search.postgres.ordered_search import OrderedSearch
 MAX_BATCH_SIZE: Final = 2_000
 """The limit to which the batch of matches grows if pages are small and the caller may read few objects."""
 
-ReadCheck: TypeAlias = Callable[[Sequence[ObjectVersion], bool], Awaitable[Sequence[bool]]]
+type ReadCheck = Callable[[Sequence[ObjectVersion], bool], Awaitable[Sequence[bool]]]
 """Returns whether the caller may read each object. If the flag is true, its tags must be readable too."""
 
 

@@ -60,7 +60,7 @@ class MessageReader:
         self._buffer = PieceBuffer()
         self.response_binding = b""
 
-    async def frames(self, max_bytes: int = MAX_FRAME_BYTES) -> AsyncGenerator[Frame, None]:
+    async def frames(self, max_bytes: int = MAX_FRAME_BYTES) -> AsyncGenerator[Frame]:
         """Yield the verified frames. Raises `EncryptionKeyMissing`, or `DecryptionError` also for a partial message."""
         key_id, _, wrapped_key = (await self._next(_MAX_KEY_BYTES)).partition(b"\0")
         key = Encryption(key_id.decode(errors="replace"), wrapped_key)

@@ -49,7 +49,7 @@ class RegionClient:
         assert isinstance(answer, dict)
         return answer
 
-    async def stream(self, operation: str, **fields: Any) -> AsyncGenerator[Frame, None]:
+    async def stream(self, operation: str, **fields: Any) -> AsyncGenerator[Frame]:
         """Yield the frames of the response. Raises `CallFailed`, after which another node is tried."""
         endpoint = await self._endpoint()
         writer = MessageWriter(self._envelope, REQUEST)

@@ -192,7 +192,7 @@ def _read_profile(header: dict[str, Any]) -> ErasureProfile | None:
     return parse_profile(header["wanted_profile"]) if header["wanted_profile"] else None
 
 
-async def _segments(frames: AsyncGenerator[Frame, None]) -> AsyncGenerator[bytes, None]:
+async def _segments(frames: AsyncGenerator[Frame]) -> AsyncGenerator[bytes]:
     async for frame in frames:
         assert isinstance(frame, bytes)
         yield frame

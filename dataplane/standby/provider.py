@@ -46,7 +46,7 @@ _READ_FAILURES: Final = (ObjectDamaged, ReadTimedOut, TierUnavailable, TooFewFra
 _PULLER_ROLES: Final[Mapping[str, Role]] = {Role.SERVING: Role.FOLLOWING, Role.RETURNING: Role.SERVING}
 
 Request = dict[str, Any]
-Frames = AsyncGenerator[Frame, None]
+Frames = AsyncGenerator[Frame]
 
 
 class _CallRefused(Exception):
@@ -68,14 +68,14 @@ class StandbyProvider:
             "blob": self._blob,
         }
 
-    async def accept(self, body: AsyncIterable[bytes]) -> AsyncGenerator[bytes, None]:
+    async def accept(self, body: AsyncIterable[bytes]) -> AsyncGenerator[bytes]:
         """Verify a request, and return its response. Raises `DecryptionError` or `EncryptionKeyMissing`."""
         reader = MessageReader(self._envelope, REQUEST, body)
         [request] = [frame async for frame in reader.frames(_MAX_REQUEST_BYTES)]
         assert isinstance(request, dict)
         return self._respond(request, MessageWriter(self._envelope, reader.response_binding))
 
-    async def _respond(self, request: Request, writer: MessageWriter) -> AsyncGenerator[bytes, None]:
+    async def _respond(self, request: Request, writer: MessageWriter) -> AsyncGenerator[bytes]:
         yield writer.begin()
         try:
             if abs(difference := time.time() - request["time"]) > _MAX_AGE_SECONDS:

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from dataplane.tables.errors import bad_request
 from dataplane.tables.names import TableName, check_name, parse_namespace
 
 Document = dict[str, Any]
-Value = TypeVar("Value")
 
 MAX_REQUEST_BYTES: Final = 2 << 20
 MAX_METADATA_BYTES: Final = 16 << 20
@@ -55,7 +54,7 @@ def parse_request(body: bytes) -> Document:
     return document
 
 
-def field(document: Document, name: str, kind: type[Value], default: Value | None = None) -> Value:
+def field[Value](document: Document, name: str, kind: type[Value], default: Value | None = None) -> Value:
     """Return a field of the given type. Without a default, the field is required."""
     value = default if document.get(name) is None else document[name]
     if not isinstance(value, kind):
@@ -64,7 +63,9 @@ def field(document: Document, name: str, kind: type[Value], default: Value | Non
     return value
 
 
-def list_field(document: Document, name: str, kind: type[Value], default: list[Value] | None = None) -> list[Value]:
+def list_field[Value](
+    document: Document, name: str, kind: type[Value], default: list[Value] | None = None
+) -> list[Value]:
     items = field(document, name, list, default)
     if not all(isinstance(item, kind) for item in items):
         raise bad_request(f"Each item of the field {name!r} must be {_TYPE_NAMES[kind]}.")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from dataplane.tables.documents import Document
 
@@ -15,7 +15,6 @@ TEXTS: Final = "a map of strings"
 Kind = type | range | str
 Shape = Mapping[str, Kind]
 """The kind of each field. A name that ends in `?` may be absent, and one that ends in `??` may also be null."""
-Item = TypeVar("Item", bound=Hashable)
 
 _NAMES: Final[Mapping[Kind, str]] = {
     INT: "a 32-bit integer",
@@ -38,7 +37,7 @@ def shape_problems(document: Document, shape: Shape, subject: str) -> Iterator[s
             yield f"{name} of {subject} must be {_NAMES[kind]}, not {document[name]!r:.100}"
 
 
-def repeated(items: Iterable[Item]) -> list[Item]:
+def repeated[Item: Hashable](items: Iterable[Item]) -> list[Item]:
     return [item for item, count in Counter(items).items() if count > 1]
 
 

@@ -148,7 +148,7 @@ def _validating(subject: str) -> Iterator[None]:
     """Report the block's errors as invalid input. pyiceberg raises many built-in exception types for it."""
     try:
         yield
-    except (CatalogError, MemoryError):
+    except CatalogError, MemoryError:
         raise
     except CommitFailedException as error:
         raise conflict(f"{error}. Load the table and try again.") from None

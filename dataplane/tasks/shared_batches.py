@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final, TypeVar
+from typing import Final
 
 from dataplane.errors import DomainError
 from dataplane.metadata.tasks.lease_guard import Lease
@@ -39,12 +39,11 @@ STALL_SECONDS: Final = 60.0
 PROGRESS_REPORTS_PER_STALL: Final = 12
 WITHDRAW_SECONDS: Final = 2.0
 
-Item = TypeVar("Item")
 Counts = Mapping[str, int]
 BatchFunction = Callable[[TaskPayload], Awaitable[Counts]]
 
 
-def split_batches(items: Iterable[Item], size_of: Callable[[Item], int]) -> Iterator[list[Item]]:
+def split_batches[Item](items: Iterable[Item], size_of: Callable[[Item], int]) -> Iterator[list[Item]]:
     """Yield consecutive batches that are bounded in their number of items and of bytes."""
     batch, size = [], 0
     for item in items:
@@ -59,7 +58,7 @@ def split_batches(items: Iterable[Item], size_of: Callable[[Item], int]) -> Iter
 
 async def run_batches(
     batches: AsyncIterator[TaskPayload], run: BatchFunction, rows: SharedBatchRows | None, lease: Lease | None
-) -> AsyncGenerator[tuple[TaskPayload, Counts], None]:
+) -> AsyncGenerator[tuple[TaskPayload, Counts]]:
     """Yield each batch with its result, in the given order. Sharing them needs both `rows` and `lease`."""
     if rows is None or lease is None:
         async for batch in batches:

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TypeAlias
 
-AddressLookup: TypeAlias = Callable[[], str]
+type AddressLookup = Callable[[], str]
 """Returns the client's address. It is evaluated lazily, because few requests are audited."""
 
 current_client: ContextVar[AddressLookup] = ContextVar("current_client", default=str)

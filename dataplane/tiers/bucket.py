@@ -52,7 +52,7 @@ class TierBucket:
     def close(self) -> None:
         self.outage.stop_probing()
 
-    async def write(self, copy: CopyLayout, content: AsyncGenerator[bytes, None]) -> None:
+    async def write(self, copy: CopyLayout, content: AsyncGenerator[bytes]) -> None:
         """Encrypt and upload the content. Errors of `content` propagate."""
         async with aclosing(in_blocks(content, BLOCK_BYTES)) as blocks:
             for extent in copy.objects():
@@ -69,7 +69,7 @@ class TierBucket:
 
     async def read(
         self, copy: CopyLayout, start: int, stop: int, limits: RetryLimits | None = None
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield the authenticated bytes [start, stop) of the content. Close the iterator."""
         cipher = copy.cipher(self._data_key)
         for extent in copy.extents(start, stop):
@@ -180,12 +180,12 @@ class TierBucket:
 
     async def _encrypt(
         self, copy: CopyLayout, extent: RemoteExtent, blocks: AsyncIterator[bytes]
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         cipher = copy.cipher(self._data_key)
         for index in extent.blocks:
             yield cipher.seal(index, await anext(blocks, b""), last=index == copy.blocks - 1)
 
-    async def _download(self, extent: RemoteExtent, limits: RetryLimits | None) -> AsyncGenerator[bytes, None]:
+    async def _download(self, extent: RemoteExtent, limits: RetryLimits | None) -> AsyncGenerator[bytes]:
         try:
             async with aclosing(self._requests.download(extent.key, extent.span, limits or self._limits)) as pieces:
                 async for piece in pieces:

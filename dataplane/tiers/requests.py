@@ -104,7 +104,7 @@ class TierRequests:
                 self._record_response()
                 return response
 
-    async def download(self, key: str, span: range, limits: RetryLimits) -> AsyncGenerator[bytes, None]:
+    async def download(self, key: str, span: range, limits: RetryLimits) -> AsyncGenerator[bytes]:
         """Yield a range of an object, or less if the object ends in it. Also raises `RemoteObjectMissing`.
 
         A broken transfer resumes at once, because stores disconnect readers that pause.

@@ -32,8 +32,8 @@ def layout_of(blob: BlobRecord) -> CopyLayout:
 
 
 def read_segments(
-    read: Callable[[BlobRecord, int, int], AsyncGenerator[bytes, None]], blob: BlobRecord, first: int, stop: int | None
-) -> AsyncGenerator[bytes, None]:
+    read: Callable[[BlobRecord, int, int], AsyncGenerator[bytes]], blob: BlobRecord, first: int, stop: int | None
+) -> AsyncGenerator[bytes]:
     """Yield the segments [first, stop) of a blob, given a function that reads a byte range of its content."""
     stripes = StripeLayout.of(blob)
     size, total = stripes.coded_bytes(0), stripes.content_bytes
@@ -80,13 +80,13 @@ class TierStore:
         assert blob.tier_copy is not None
         return await self.bucket(blob.tier_copy.tier_id, max_age_seconds=CACHE_SECONDS)
 
-    async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes, None]:
+    async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes]:
         """Yield the bytes [start, stop) of a blob's content. Close the iterator. Raises `TierUnavailable`."""
         bucket = await self.bucket_of(blob)
         async with aclosing(bucket.read(layout_of(blob), start, stop)) as pieces:
             async for piece in pieces:
                 yield piece
 
-    def segments(self, blob: BlobRecord, first: int = 0, stop: int | None = None) -> AsyncGenerator[bytes, None]:
+    def segments(self, blob: BlobRecord, first: int = 0, stop: int | None = None) -> AsyncGenerator[bytes]:
         """Yield the blob's segments [first, stop) as `read` does, still under the blob's own encryption."""
         return read_segments(self.read, blob, first, stop)

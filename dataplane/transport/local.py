@@ -388,10 +388,7 @@ def _should_write_in_parallel(executor: DriveExecutor, expected_bytes: int) -> b
     return expected_bytes <= PARALLEL_WRITE_BYTES and not executor.busy
 
 
-Item = TypeVar("Item")
-
-
-def _each(
+def _each[Item, Result](
     items: Mapping[int, Item], call: Callable[[int, Item], Result]
 ) -> tuple[dict[int, Result], dict[int, ShardFailure]]:
     """Apply `call` to every item, even after failures, and return the results and the failures by index."""

@@ -29,7 +29,7 @@ MIN_BYTES_PER_SECOND: Final = 64 << 10
 _MAX_RESPONSE_BYTES: Final = 1 << 20
 _PIECE_BYTES: Final = 256 << 10
 
-BodyStream = AsyncGenerator[bytes | memoryview, None]
+BodyStream = AsyncGenerator[bytes | memoryview]
 
 
 class RemoteUnreachable(Exception):
@@ -136,7 +136,7 @@ class RemoteS3Client:
 
     async def read_range(
         self, endpoint: RemoteEndpoint, path: str, span: range, *, timeout_seconds: float
-    ) -> AsyncGenerator[bytes, None]:
+    ) -> AsyncGenerator[bytes]:
         """Yield a range of an object's bytes as they arrive. It ends early only if the object does.
 
         The timeout applies to each wait for the remote. Raises the same errors as `request`.
@@ -235,7 +235,7 @@ class _RequestBody:
         if not self._is_reading:
             await self._pieces.aclose()
 
-    async def __aiter__(self) -> AsyncGenerator[bytes, None]:
+    async def __aiter__(self) -> AsyncGenerator[bytes]:
         if self._has_begun:  # aiohttp repeats a PUT whose connection was lost, but the stream has moved on.
             raise ConnectionResetError("the connection was lost")
         self._has_begun, count = True, 0

@@ -24,7 +24,7 @@ CONTENT_TYPE: Final = "text/event-stream"
 
 async def server_sent_events(
     watch: OpenWatch, wanted: WatchFilter, objects: ObjectLister | None = None
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     """Yield the event stream of a watch.
 
     If `objects` is given, the stream starts with the existing objects. Changes during that listing follow it and may be

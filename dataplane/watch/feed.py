@@ -12,7 +12,7 @@ import logging
 from collections import Counter, defaultdict, deque
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Sequence
 from contextlib import aclosing
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol, TypeVar
 
 from dataplane.errors import DomainError
 from dataplane.metadata.journal.change_order import (
@@ -68,7 +68,7 @@ class EpochChanged(Exception):
     """The regional database was replaced after the watch's position was issued."""
 
 
-class Watch(Generic[E]):
+class Watch[E: FeedEvent]:
     """One client's position and pending changes.
 
     Create it with `ChangeFeed.join` and release it with `ChangeFeed.leave`.
@@ -87,7 +87,7 @@ class Watch(Generic[E]):
         self.changed = asyncio.Event()
         self._quiet = False
 
-    async def follow(self, quiet_seconds: float) -> AsyncGenerator[list[E], None]:
+    async def follow(self, quiet_seconds: float) -> AsyncGenerator[list[E]]:
         """Yield batches of changes in order, and an empty list after `quiet_seconds` without any.
 
         The generator ends when the feed closes. Raises `EpochChanged`, `ChangesDropped` or any error from reading the
@@ -144,7 +144,7 @@ class Watch(Generic[E]):
         if head is not None and head.number >= self.position.number:
             self.position = head
 
-    async def _catch_up(self, head: ChangePosition) -> AsyncGenerator[list[E], None]:
+    async def _catch_up(self, head: ChangePosition) -> AsyncGenerator[list[E]]:
         """Yield the changes up to `head` from the journal, while the feed queues the later ones."""
         self._feed.expect(self)
         pages = self._feed.journal.changes(self.position, head.number, [self.bucket_id])
@@ -161,7 +161,7 @@ class Watch(Generic[E]):
         self._advance_to(head)
 
 
-class _BucketWatches(Generic[E]):
+class _BucketWatches[E: FeedEvent]:
     """The watches of one bucket, by prefix."""
 
     def __init__(self) -> None:
@@ -190,7 +190,7 @@ class _BucketWatches(Generic[E]):
         ]
 
 
-class ChangeFeed(Generic[E]):
+class ChangeFeed[E: FeedEvent]:
     """The journal reader that a process's watches share. It must be used from a single event loop."""
 
     def __init__(self, journal: ChangeSource[E]) -> None:

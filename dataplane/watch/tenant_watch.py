@@ -67,7 +67,7 @@ class TenantWatch:
             await self._add(bucket)
         return any(each.permission for each in self._buckets.values())
 
-    async def records(self, head: Watch[JournalEvent]) -> AsyncGenerator[EventRecords, None]:
+    async def records(self, head: Watch[JournalEvent]) -> AsyncGenerator[EventRecords]:
         """Yield event records, and an empty list after each round. `head` follows the journal's settled position.
 
         The generator ends when the node stops, and when changes are missing after a restore or a long outage.
@@ -81,10 +81,10 @@ class TenantWatch:
                         yield records
                     position = until
                     yield []
-        except (ChangesDropped, EpochChanged):
+        except ChangesDropped, EpochChanged:
             return
 
-    async def _round(self, position: ChangePosition, last: int) -> AsyncGenerator[EventRecords, None]:
+    async def _round(self, position: ChangePosition, last: int) -> AsyncGenerator[EventRecords]:
         current = {bucket.id: bucket for bucket in await self._source.current()}
         # Removals come first, because a new bucket can have the same name.
         if removed := self._buckets.keys() - current.keys():
@@ -107,9 +107,7 @@ class TenantWatch:
         self._buckets[bucket.id] = _Bucket(WatchFilter(bucket, *self._query), permission, self._clock.monotonic())
         return self._buckets[bucket.id]
 
-    async def _changes(
-        self, ids: Collection[int], position: ChangePosition, last: int
-    ) -> AsyncGenerator[EventRecords, None]:
+    async def _changes(self, ids: Collection[int], position: ChangePosition, last: int) -> AsyncGenerator[EventRecords]:
         allowed = [bucket_id for bucket_id in ids if self._buckets[bucket_id].permission]
         if not allowed:
             return

@@ -72,7 +72,7 @@ class OpenWatch:
         position = self._watch.position._replace(number=event.id)
         return self._watches.write_token(self._filter.bucket, self._watch.epoch, position)
 
-    async def existing(self, objects: ObjectLister) -> AsyncGenerator[list[ListedObject], None]:
+    async def existing(self, objects: ObjectLister) -> AsyncGenerator[list[ListedObject]]:
         """Yield the existing objects in pages. Raises `AccessDenied` as `batches` does: a slow reader can take long."""
         async for listed in self._filter.existing(objects):
             await self._check_permission()
@@ -85,7 +85,7 @@ class OpenWatch:
                 raise AccessDenied("The permission to list this prefix was withdrawn.")
             self._checked_at = now
 
-    async def batches(self, quiet_seconds: float = HEARTBEAT_SECONDS) -> AsyncGenerator[list[JournalEvent], None]:
+    async def batches(self, quiet_seconds: float = HEARTBEAT_SECONDS) -> AsyncGenerator[list[JournalEvent]]:
         """Yield batches of matching changes in order.
 
         After `quiet_seconds` without a match, an empty list signals that `token` has advanced. The generator ends when

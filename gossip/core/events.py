@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from gossip.core.members import Member
 from gossip.core.messages import MemberStatus
@@ -25,4 +24,4 @@ class BroadcastReceived:
     payload: bytes
 
 
-GossipEvent: TypeAlias = MemberChanged | BroadcastReceived
+type GossipEvent = MemberChanged | BroadcastReceived

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 import enum
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from gossip.core.metadata import MemberMetadata
 
-NodeId: TypeAlias = bytes
+type NodeId = bytes
 """A node's identifier: `NODE_ID_BYTES` bytes of the hash of its public key."""
 
 NODE_ID_BYTES = 16
@@ -61,7 +60,7 @@ class Gossip:
     """A message that only carries updates."""
 
 
-Message: TypeAlias = Ping | PingRequest | Ack | Nack | Gossip
+type Message = Ping | PingRequest | Ack | Nack | Gossip
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +90,7 @@ class Broadcast:
     payload: bytes
 
 
-GossipUpdate: TypeAlias = AliveUpdate | Accusation | Broadcast
+type GossipUpdate = AliveUpdate | Accusation | Broadcast
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import enum
 import hashlib
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from aioquic.quic.connection import NetworkAddress, QuicConnection
 from aioquic.quic.events import (
@@ -43,7 +43,6 @@ MAX_SILENT_SECONDS = 3.0
 KEY_PACKETS = 1 << 20
 """The number of packets between key updates. An AES-GCM key may protect 2^23 packets (RFC 9001, section 6.6)."""
 _CLIENT, _SERVER = b"client", b"server"
-_T = TypeVar("_T")
 
 
 class GossipConnectionClosed(Exception):
@@ -317,12 +316,12 @@ class GossipConnection:
         self._streams.clear()
 
 
-def _resolve(future: asyncio.Future[_T], value: _T) -> None:
+def _resolve[T](future: asyncio.Future[T], value: T) -> None:
     if not future.done():
         future.set_result(value)
 
 
-def _fail(future: asyncio.Future[_T], error: Exception) -> None:
+def _fail[T](future: asyncio.Future[T], error: Exception) -> None:
     if not future.done():
         future.set_exception(error)
         future.exception()  # Mark it as retrieved, in case nothing awaits it.

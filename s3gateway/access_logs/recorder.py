@@ -56,7 +56,7 @@ async def rule_of(directory: Directory, bucket: BucketRecord) -> LoggingRule | N
     text = await directory.document(bucket, DocumentKind.LOGGING)
     try:
         rule = None if text is None else read_rule(text)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         logger.error("Cannot read an access log configuration", extra={"bucket": bucket.name})
         return None
     if rule is not None and not has_valid_keys(rule.destination(bucket, datetime.now(UTC))):

@@ -65,7 +65,7 @@ def http_date_to_amz(text: str) -> str | None:
         if moment.tzinfo is None:
             moment = moment.replace(tzinfo=UTC)
         return moment.astimezone(UTC).strftime("%Y%m%dT%H%M%SZ")
-    except (ValueError, TypeError, IndexError, OverflowError):
+    except ValueError, TypeError, IndexError, OverflowError:
         return None
 
 

@@ -38,7 +38,7 @@ def parse_header_v2(request: S3Request, authorization: bytes) -> ClaimV2:
 def _seconds(date: str) -> int:
     try:
         seconds = int(parsedate_to_datetime(date).timestamp())
-    except (ValueError, TypeError, IndexError, OverflowError):
+    except ValueError, TypeError, IndexError, OverflowError:
         seconds = -1
     if seconds < 0:
         raise S3Error("AccessDenied", "AWS authentication requires a valid Date or x-amz-date header")

@@ -75,7 +75,7 @@ def parse_post_policy(encoded: str) -> PostPolicy:
         document = json.loads(binascii.a2b_base64("".join(encoded.split()), strict_mode=True))
     except json.JSONDecodeError as error:
         raise _invalid(f"Invalid JSON at {describe_json_error(error)}.") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise _invalid("Invalid JSON.") from None
     if not isinstance(document, dict):
         raise _invalid("Invalid JSON.")
@@ -121,7 +121,7 @@ def _expiration(document: Mapping[str, Any]) -> float:
         if moment.tzinfo is None or text[10] != "T":
             raise ValueError(text)
         return moment.timestamp()
-    except (ValueError, TypeError, OverflowError):
+    except ValueError, TypeError, OverflowError:
         raise _invalid(f"Invalid 'expiration' value: {json.dumps(text)}") from None
 
 

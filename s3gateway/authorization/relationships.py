@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Collection, Iterable, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from dataplane.access import actions
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
@@ -34,7 +34,7 @@ from s3gateway.http.errors import S3Error
 
 logger = logging.getLogger("s3gateway.authorization.relationships")
 
-Right: TypeAlias = tuple[str, str]
+type Right = tuple[str, str]
 """An action and a key, or a prefix for list actions. An empty key means the bucket itself."""
 
 PERMISSIONS: Final[Mapping[str, str]] = {

@@ -319,7 +319,7 @@ class Authorization:
             return {}
         try:
             return (await self._sources.objects.head(bucket, key, version_id)).tags
-        except (NotFound, MarkerNotAllowed):
+        except NotFound, MarkerNotAllowed:
             return {}
 
     # ------------------------------------------------------------ policies

@@ -50,7 +50,7 @@ def is_checksum_value(algorithm: ChecksumAlgorithm, value: str) -> bool:
 def _decoded_length(value: str) -> int:
     try:
         return len(binascii.a2b_base64(value, strict_mode=True))
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return -1
 
 
@@ -130,7 +130,7 @@ def parse_content_md5(value: str) -> bytes:
     """Decode a Content-MD5 header. Raises `InvalidDigest` unless it is 16 bytes in base64."""
     try:
         digest = binascii.a2b_base64(value, strict_mode=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         digest = b""
     if len(digest) != 16:
         raise S3Error("InvalidDigest", fields={"Content-MD5": value})

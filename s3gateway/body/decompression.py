@@ -137,7 +137,7 @@ class DecompressingSource:
                 decompressor = self._next_stream()
             try:
                 plain = await asyncio.to_thread(decompressor.decompress, data, PIECE_BYTES)
-            except (zlib.error, OSError, ValueError):
+            except zlib.error, OSError, ValueError:
                 raise S3Error("InvalidRequest", "The compressed archive is damaged.") from None
             if decompressor.eof:
                 self._rest, self._decompressor = decompressor.unused_data, None

@@ -140,7 +140,7 @@ class TarReader:
             return None
         try:
             return _parse_common_header(block) or _parse_any_header(block)
-        except (tarfile.HeaderError, ValueError):
+        except tarfile.HeaderError, ValueError:
             raise self._fail("a header is malformed") from None
 
     async def _extension(self, info: _Header) -> bytes:

@@ -146,7 +146,7 @@ class GatewayDelegate:
         async with self._calls.check_call("GetObject", bucket, key) as call:
             await replicas.require_original(call)
 
-    def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+    def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview]:
         return self._calls.services.objects.read(version, start, stop)
 
     async def find_replaced(self, bucket: BucketRecord, key: str, *, with_content: bool = False) -> ObjectVersion:

@@ -88,7 +88,7 @@ def parse_http_date(value: str) -> datetime | None:
     try:
         moment = datetime.fromisoformat(value) if _ISO_DATE.match(value) else parsedate_to_datetime(value)
         return moment.replace(tzinfo=UTC) if moment.tzinfo is None else moment.astimezone(UTC)
-    except (ValueError, TypeError, IndexError, OverflowError):
+    except ValueError, TypeError, IndexError, OverflowError:
         return None
 
 
@@ -172,7 +172,7 @@ def decode_rfc2047(value: str) -> str:
         decoded = "".join(
             part if isinstance(part, str) else part.decode(charset or "latin-1") for part, charset in words
         )
-    except (ValueError, LookupError, MessageError):
+    except ValueError, LookupError, MessageError:
         return value
     return value if _CONTROL.search(decoded) else decoded
 

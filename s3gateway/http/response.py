@@ -43,7 +43,7 @@ class PrefetchedIterator:
 
     __slots__ = ("_first", "_rest")
 
-    def __init__(self, first: Piece, rest: AsyncGenerator[Piece, None]) -> None:
+    def __init__(self, first: Piece, rest: AsyncGenerator[Piece]) -> None:
         self._first: Piece | None = first
         self._rest = rest
 

@@ -59,6 +59,6 @@ async def drain(stream: RequestStream, limit_bytes: int, timeout_seconds: float)
             while await stream.read():
                 if stream.received_bytes > stop_at:
                     return False
-    except (TimeoutError, ClientDisconnected):
+    except TimeoutError, ClientDisconnected:
         return False
     return True

@@ -170,8 +170,8 @@ class MinioAdminAdapter:
         monitoring: MinioMonitoring,
         request: S3Request,
         call: MinioAdminRequest,
-        pieces: AsyncGenerator[bytes, None],
-    ) -> AsyncGenerator[bytes, None]:
+        pieces: AsyncGenerator[bytes],
+    ) -> AsyncGenerator[bytes]:
         """Pass a stream on until the caller's key or permission is withdrawn."""
         access_key = call.credential.principal.access_key
         async with aclosing(pieces):

@@ -23,6 +23,6 @@ async def token_credential(directory: Directory, authorization: bytes) -> Creden
         with warnings.catch_warnings(action="ignore"):  # Secret keys are shorter than the library recommends for HS512.
             secret = jwt.Key.from_secret(credential.secret_key, "HS512")
             jwt.decode(token, secret, issuer="prometheus", options={"require": ["exp"]})
-    except (jwt.PyJWTError, RecursionError):
+    except jwt.PyJWTError, RecursionError:
         raise denied from None
     return credential

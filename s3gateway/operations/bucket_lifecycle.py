@@ -81,7 +81,7 @@ async def _rules(call: Call) -> Sequence[LifecycleRule]:
     try:
         text = await call.directory.document(bucket, kind)
         return () if text is None else read_configuration(text).rules
-    except (DomainError, UnreadableRulesError):
+    except DomainError, UnreadableRulesError:
         # The operation has already succeeded, so omit the informational header instead of failing.
         return ()
 

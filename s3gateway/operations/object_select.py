@@ -52,8 +52,8 @@ async def select_object_content(call: Call) -> Response:
 
 
 async def _events(
-    call: Call, selection: SelectRequest, frames: AsyncGenerator[tuple[FrameKind, bytes], None]
-) -> AsyncGenerator[bytes, None]:
+    call: Call, selection: SelectRequest, frames: AsyncGenerator[tuple[FrameKind, bytes]]
+) -> AsyncGenerator[bytes]:
     """Yield the encoded events. An error before the first event is raised, and a later one becomes the last event."""
     returned = heartbeats = 0
     started = False

@@ -177,7 +177,7 @@ class _Upload(aiohttp.AsyncIterablePayload):
         return self._stream.started
 
 
-async def _pieces(body: RequestStream, link: RegionLink) -> AsyncGenerator[bytes, None]:
+async def _pieces(body: RequestStream, link: RegionLink) -> AsyncGenerator[bytes]:
     while piece := await body.read():
         yield piece
         if body.received_bytes > _BUFFERED_BYTES:

@@ -67,7 +67,7 @@ class _SourceBody:
     async def __anext__(self) -> Piece:
         return await anext(self._pieces)
 
-    async def _generate(self, description: bytes) -> AsyncGenerator[Piece, None]:
+    async def _generate(self, description: bytes) -> AsyncGenerator[Piece]:
         yield description
         if isinstance(self._content, bytes):
             crc = zlib.crc32(self._content)
@@ -110,7 +110,7 @@ class RemoteSource:
             fields["checksum"] = Checksum(algorithm, checksum["value"], kind)
         return ObjectVersion(self._bucket.id, **fields)
 
-    async def pieces(self) -> AsyncGenerator[bytes, None]:
+    async def pieces(self) -> AsyncGenerator[bytes]:
         """Yield the bytes to copy. Raises ServiceUnavailable before the last piece unless all have arrived intact."""
         remaining, crc = self.length, 0
         while remaining:

@@ -201,7 +201,7 @@ def _decompressed(file: IO[bytes]) -> bytes:
         raise
     except EOFError:
         raise SelectError("TruncatedInput") from None
-    except (OSError, zlib.error):
+    except OSError, zlib.error:
         raise SelectError("InvalidCompressionFormat") from None
 
 

@@ -16,7 +16,7 @@ from dataplane.runtime.tenant_slots import TenantSlots
 from s3gateway.select.channel import FRAME, LENGTH, PAIR, FrameKind, QueryTask
 from s3gateway.select.selection import SelectRequest
 
-RangeReader = Callable[[int, int], AsyncGenerator[bytes | memoryview, None]]
+RangeReader = Callable[[int, int], AsyncGenerator[bytes | memoryview]]
 """A function that yields the object's decrypted bytes in [start, stop)."""
 
 _REQUIRED_PACKAGES: Final = ("duckdb", "sqlglot", "fsspec")
@@ -61,7 +61,7 @@ class QueryRunner:
 
     async def run(
         self, selection: SelectRequest, size: int, read: RangeReader
-    ) -> AsyncGenerator[tuple[FrameKind, bytes], None]:
+    ) -> AsyncGenerator[tuple[FrameKind, bytes]]:
         """Run a query and yield its frames: RECORDS and COUNTED, followed by DONE or REFUSED.
 
         Raises `Overloaded`, `QueryProcessError` or any error from `read`. Close the generator if it is not consumed to

@@ -107,7 +107,7 @@ def kms_context(headers: Mapping[bytes, bytes]) -> str:
         return ""
     try:
         context = json.loads(base64.b64decode(raw, validate=True))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         context = None
     if not isinstance(context, dict) or not all(isinstance(value, str) for value in context.values()):
         raise invalid_argument(

@@ -6,7 +6,7 @@ import base64
 import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from dataplane.access.policy.identity import parse_service_policy
 from dataplane.errors import InvalidArgument
@@ -45,7 +45,7 @@ _NUMBER_BYTES: Final = 4
 
 GET_VECTORS: Final = f"{SERVICE}:GetVectors"
 
-Result: TypeAlias = dict[str, Any]
+type Result = dict[str, Any]
 
 
 # Buckets
@@ -373,7 +373,7 @@ async def update_metadata_configuration(call: VectorCall) -> Result:
     raise InvalidArgument("textSearchConfigurations", "...", "text in vector indexes cannot be searched")
 
 
-Handler: TypeAlias = Callable[[VectorCall], Awaitable[Result]]
+type Handler = Callable[[VectorCall], Awaitable[Result]]
 
 
 def _by_operation_name(handlers: Iterable[Handler]) -> dict[str, Handler]:

@@ -46,7 +46,7 @@ async def nearest_page(
 def _read_token(token: str, fingerprint: str, count: int) -> tuple[int, tuple[float, str]]:
     try:
         position = json.loads(decode_url_safe(token))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         position = None
     match position:
         case [str(query), int(returned), float(distance), str(key)] if (

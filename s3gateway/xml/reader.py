@@ -175,7 +175,7 @@ def parse(data: bytes, root: str = "") -> Element:
         parser.Parse(b"", True)
     except expat.ExpatError as error:
         builder.refuse(_describe_syntax_error(error, data, builder.stack))
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         builder.refuse("the declared encoding is not supported; use UTF-8")
     finally:
         del builder.parser  # Break the reference cycle, so that the tree is freed without garbage collection.

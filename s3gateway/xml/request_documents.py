@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from dataplane.contracts.checksums import ChecksumAlgorithm
 from s3gateway.http.errors import not_implemented
@@ -22,7 +22,7 @@ class _Special(enum.Enum):
     """The parser deals with the element as a whole."""
 
 
-Outline: TypeAlias = Mapping[str, "Outline | _Special"]
+type Outline = Mapping[str, "Outline | _Special"]
 _NOT_IMPLEMENTED, _UNCHECKED = _Special.NOT_IMPLEMENTED, _Special.UNCHECKED
 
 

@@ -124,7 +124,7 @@ class Cluster:
         def write() -> bool:
             try:
                 return bool(s3.put_object(Bucket="photos", Key=key, Body=body))
-            except (BotoCoreError, ClientError):
+            except BotoCoreError, ClientError:
                 return False
 
         eventually(write, f"{node.name} accepts a write")

@@ -48,7 +48,7 @@ class Writers:
             key = str(next(self._numbers))
             try:
                 status = self._app.raw("PUT", f"/{BUCKET}/{key}", body=key.encode()).status
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 continue
             if status == 200:
                 self.acknowledged.append(key)

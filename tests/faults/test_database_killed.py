@@ -67,7 +67,7 @@ def wait_served(app: App) -> None:
     def served() -> bool:
         try:
             return app.raw("GET", f"/{BUCKET}/kept").body == SHARDED
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
 
     for _ in range(6):  # each connection meets one of the workers

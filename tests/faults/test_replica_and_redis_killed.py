@@ -107,7 +107,7 @@ def test_no_request_fails_and_no_listing_is_stale(tmp_path: Path) -> None:
         def go_on(condition: Callable[[], bool], what: str) -> None:
             under_load(condition, what)
             before = list(done)
-            under_load(lambda: min(map(sub, done, before)) >= STEPS_BETWEEN, "all clients go on")
+            under_load(lambda: min(map(sub, done, before, strict=True)) >= STEPS_BETWEEN, "all clients go on")
 
         def said(text: str) -> bool:
             return text in node.log.read_text()

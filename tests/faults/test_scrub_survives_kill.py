@@ -36,7 +36,7 @@ def state(url: str) -> PassState:
 def steward(node: DamagedNode) -> int:
     try:
         return node.child("steward")
-    except (AssertionError, OSError):
+    except AssertionError, OSError:
         return 0
 
 

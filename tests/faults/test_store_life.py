@@ -179,7 +179,7 @@ def test_repairs_finish_after_the_steward_is_killed(node: DamagedNode) -> None:
 def _has_child(node: DamagedNode, name: str) -> bool:
     try:
         return bool(node.child(name))
-    except (AssertionError, FileNotFoundError):
+    except AssertionError, FileNotFoundError:
         return False
 
 

@@ -9,7 +9,6 @@ from collections.abc import Coroutine, Sequence
 from typing import Any, TypeVar
 
 Choice = TypeVar("Choice")
-Result = TypeVar("Result")
 
 
 class Source:
@@ -72,7 +71,7 @@ def cuts(data: bytes, choices: bytes) -> list[bytes]:
     return [*pieces, data[position:]] if position < len(data) or not pieces else pieces
 
 
-def finished(coroutine: Coroutine[Any, Any, Result]) -> Result:
+def finished[Result](coroutine: Coroutine[Any, Any, Result]) -> Result:
     """The result of a coroutine whose input is in memory: it never waits."""
     try:
         coroutine.send(None)

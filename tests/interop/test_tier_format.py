@@ -23,7 +23,7 @@ __all__ = ["minio"]
 class InterruptedClient(RemoteS3Client):
     """A client whose connection breaks after the first 50,000 bytes of each download."""
 
-    async def read_range(self, *arguments, **options) -> AsyncGenerator[bytes, None]:
+    async def read_range(self, *arguments, **options) -> AsyncGenerator[bytes]:
         data = b"".join([piece async for piece in super().read_range(*arguments, **options)])
         yield data[:50_000]
         if data[50_000:]:
@@ -41,7 +41,7 @@ async def test_ranges_cross_objects_and_exchanged_objects_are_detected(
     tier = TierRow(name="COLD", url=minio.url, region=minio.region, bucket=name, access_key=minio.access_key)
     bucket = TierBucket(client, tier, TierSecrets(bytes(32), minio.secret_key))
 
-    async def content() -> AsyncGenerator[bytes, None]:
+    async def content() -> AsyncGenerator[bytes]:
         yield data
 
     try:

@@ -30,7 +30,7 @@ DATA = os.urandom(3 * BLOCK_BYTES)
 BRIEFLY_PATIENT = replace(PATIENT, outage_seconds=1.5)
 
 
-async def stream(data: bytes) -> AsyncGenerator[bytes, None]:
+async def stream(data: bytes) -> AsyncGenerator[bytes]:
     yield data
 
 

@@ -117,7 +117,7 @@ def _read(app: App, name: Name, version: Version) -> Version:
     version = replace(version, has_customer_key=app.raw("HEAD", path, query).status == 400)
     try:
         reply: Reply | None = app.raw("GET", path, query, headers=key_headers(version))
-    except (http.client.IncompleteRead, ConnectionResetError):
+    except http.client.IncompleteRead, ConnectionResetError:
         reply = None
     is_lost = reply is None or reply.status == 503
     if reply is None or is_lost:

@@ -99,7 +99,7 @@ def digest_of(body: bytes) -> str:
 
 
 def explains(expected: Versions, seen: Versions) -> bool:
-    return len(expected) == len(seen) and all(map(Version.explains, expected, seen))
+    return len(expected) == len(seen) and all(map(Version.explains, expected, seen, strict=True))
 
 
 def current(versions: Versions) -> Version | None:
@@ -216,7 +216,9 @@ class Model:
     def _learn(self, seen: State) -> None:
         for name, versions in seen.items():
             last = self._history[name][-1]
-            self._history[name][-1] = replace(last, versions=tuple(map(Version.as_seen, last.versions, versions)))
+            self._history[name][-1] = replace(
+                last, versions=tuple(map(Version.as_seen, last.versions, versions, strict=False))
+            )
 
 
 def _describe(names: Iterable[Name], expected: State, seen: State) -> str:

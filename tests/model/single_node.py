@@ -229,7 +229,7 @@ class SingleNode(Deployment):
         watcher.start()
         try:
             yield sprung
-        except (Crashed, AssertionError, OSError):
+        except Crashed, AssertionError, OSError:
             if not self._has_crashed.is_set():
                 raise
         finally:

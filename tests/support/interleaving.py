@@ -5,19 +5,17 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 import psycopg
 from django.db import connection, connections
 
 from tests.support.waiting import wait_until
 
-R = TypeVar("R")
-
 _BLOCKS_ANOTHER_SESSION = "SELECT FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY(pg_blocking_pids(pid))"
 
 
-def interleavings(
+def interleavings[R](
     action: Callable[[], R], change: Callable[[], object], *, prepare: Callable[[], object]
 ) -> Iterator[R]:
     """Run `change` before each query of `action` in turn, and finally after it. Yield each result of `action`.

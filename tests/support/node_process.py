@@ -167,7 +167,7 @@ def wait_until_ready(url: str, process: subprocess.Popen[bytes], log: Path) -> N
         try:
             with urllib.request.urlopen(f"{url}/ready", timeout=5):
                 return
-        except (urllib.error.URLError, OSError):
+        except urllib.error.URLError, OSError:
             time.sleep(POLL_SECONDS)
     raise NodeFailed(f"the node was not ready within {READY_SECONDS} s:\n{log.read_text()[-4000:]}")
 

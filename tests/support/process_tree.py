@@ -30,7 +30,7 @@ def family_of(pid: int) -> list[int]:
     """Return the process and its descendants, including those that other threads have started."""
     try:
         threads = os.listdir(f"/proc/{pid}/task")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return []
     children = [int(child) for thread in threads for child in _read(pid, f"task/{thread}/children").split()]
     return [pid, *(member for child in children for member in family_of(child))]
@@ -46,7 +46,7 @@ def signal_all(pids: Iterable[int], number: int) -> None:
 def _read(pid: int, name: str) -> str:
     try:
         return Path(f"/proc/{pid}/{name}").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return ""
 
 

@@ -5,14 +5,12 @@ from __future__ import annotations
 import asyncio
 import contextvars
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from dataplane.runtime.fairness.requester import Requester, current_requester
 
-Result = TypeVar("Result")
 
-
-def start_as(name: str, work: Coroutine[Any, Any, Result], *, is_costly: bool = False) -> asyncio.Task[Result]:
+def start_as[Result](name: str, work: Coroutine[Any, Any, Result], *, is_costly: bool = False) -> asyncio.Task[Result]:
     """Start a task for `name`, which is "tenant" or "tenant/app"."""
     tenant, _, app = name.partition("/")
     context = contextvars.copy_context()

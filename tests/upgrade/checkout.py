@@ -138,7 +138,7 @@ def _is_partial() -> bool:
     """This is a shallow clone, or an unpacked archive without any history."""
     try:
         return _git("rev-parse", "--is-shallow-repository").strip() == b"true"
-    except (FileNotFoundError, subprocess.CalledProcessError):
+    except FileNotFoundError, subprocess.CalledProcessError:
         return True
 
 

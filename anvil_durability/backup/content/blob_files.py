@@ -57,7 +57,7 @@ async def write_blob(
         await in_thread(writer.abandon)
 
 
-async def read_blob(target: BackupTarget, blob: BlobRecord) -> AsyncGenerator[bytes, None]:
+async def read_blob(target: BackupTarget, blob: BlobRecord) -> AsyncGenerator[bytes]:
     """Yield the segments of a backed-up blob. If the file is corrupt, raise `DamagedFile` before the last one."""
     stripes, pieces = StripeLayout.of(blob), verified_content(target, str(blob.id))
     buffer = bytearray()

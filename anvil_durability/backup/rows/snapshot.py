@@ -100,7 +100,7 @@ def _wait_for_locks(connection: Connection, tables: Sequence[str], mode: Literal
             connection.execute(f"SET LOCAL statement_timeout = '{_LOCK_TIMEOUT}'")
             connection.execute(sql.SQL("LOCK TABLE {} IN {} MODE").format(names, sql.SQL(mode)))
             return
-        except (psycopg.errors.QueryCanceled, psycopg.errors.LockNotAvailable, psycopg.errors.DeadlockDetected):
+        except psycopg.errors.QueryCanceled, psycopg.errors.LockNotAvailable, psycopg.errors.DeadlockDetected:
             connection.rollback()
             time.sleep(_PAUSE_SECONDS)
     raise BackupFailed(

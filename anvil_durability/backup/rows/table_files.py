@@ -54,9 +54,7 @@ def write_tables(
     )
 
 
-def write_lines(
-    sink: FileSink, name: str, text: Generator[bytes, None, None], envelope: Envelope | None
-) -> ManifestFile:
+def write_lines(sink: FileSink, name: str, text: Generator[bytes], envelope: Envelope | None) -> ManifestFile:
     """Write the lines as one packed file and return its description. `text` is closed afterwards."""
     packed, rows = PackedFile(sink, name, envelope), 0
     try:

@@ -111,13 +111,13 @@ def columns_of(connection: Connection, table: str) -> list[str]:
     return [name for (name,) in connection.execute(query, [f'"{table}"'])]
 
 
-def dump_table(connection: Connection, table: str, columns: Sequence[str]) -> Generator[bytes, None, None]:
+def dump_table(connection: Connection, table: str, columns: Sequence[str]) -> Generator[bytes]:
     names = sql.SQL(", ").join(map(sql.Identifier, columns))
     selected = sql.SQL("SELECT {} FROM {} ").format(names, sql.Identifier(table))
     return dump_query(connection, selected + sql.SQL(_ROW_FILTERS.get(table, "")))
 
 
-def dump_query(connection: Connection, query: sql.Composable) -> Generator[bytes, None, None]:
+def dump_query(connection: Connection, query: sql.Composable) -> Generator[bytes]:
     """Yield each row of the query as a newline-terminated line in COPY format."""
     with connection.cursor() as cursor, cursor.copy(sql.SQL("COPY ({}) TO STDOUT").format(query)) as copy:
         for line in copy:

@@ -7,7 +7,7 @@ import os
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import psycopg
 
@@ -19,13 +19,11 @@ from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
 from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseManager
 
-Result = TypeVar("Result")
-
 _LEASE_SECONDS: Final = 30.0
 _PAUSE_SECONDS: Final = 1.0
 
 
-async def run_exclusively(
+async def run_exclusively[Result](
     options: DurabilityOptions, name: str, work: Callable[[LeaseRows, HeldLease], Awaitable[Result]]
 ) -> Result:
     """Run `work` under the named lease and return its result.

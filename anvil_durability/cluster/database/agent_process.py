@@ -52,7 +52,7 @@ class AgentProcess:
         while not self._stopping.is_set():
             try:
                 status = self._run_once()
-            except (OSError, subprocess.SubprocessError):
+            except OSError, subprocess.SubprocessError:
                 logger.exception("Cannot start the database agent")
             else:
                 if self._stopping.is_set():

@@ -58,7 +58,7 @@ class HttpsClient:
             raise ServiceError(f"{path}: HTTP {response.status} {content[:200].decode(errors='replace')}")
         return content
 
-    def stream(self, path: str, document: object) -> Generator[bytes, None, None]:
+    def stream(self, path: str, document: object) -> Generator[bytes]:
         """Send a POST on a connection of its own, and yield the lines of the response. Raises `ServiceError`."""
         with contextlib.closing(self._connect()) as connection:
             try:
@@ -139,7 +139,7 @@ class EtcdClient:
         }
         return bool(reply.get("succeeded")), found
 
-    def watch(self, key: str) -> Generator[EtcdValue, None, None]:
+    def watch(self, key: str) -> Generator[EtcdValue]:
         """Yield the key's new values from the first server, until that falls silent. Any thread may call this."""
         server = self._servers()[0]
         client = HttpsClient(self._tls, server.address, server.etcd_client_port)

@@ -12,7 +12,7 @@ import tempfile
 import time
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from anvil_durability.cluster.database.copies import WalEnd
 from anvil_durability.cluster.database.home_route import open_home_router
@@ -35,7 +35,6 @@ from anvil_durability.cluster.renewal import explain_refusal
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from dataplane.runtime.system_limits.scratch_space import directory_for_sockets
 
-_T = TypeVar("_T")
 _INSPECTION_SECONDS = 300.0
 
 
@@ -112,11 +111,11 @@ def run_query(
     return set(_ask_all(layout, members, query, read))
 
 
-def _ask_all(
-    layout: StorageLayout, members: Iterable[Member], service: str, read: Callable[[Stream], Awaitable[_T]]
-) -> dict[Member, _T]:
+def _ask_all[T](
+    layout: StorageLayout, members: Iterable[Member], service: str, read: Callable[[Stream], Awaitable[T]]
+) -> dict[Member, T]:
     tls, generation = TlsContexts(ClusterFiles(layout)), DatabaseState.load(layout).generation
-    answers: dict[Member, _T] = {}
+    answers: dict[Member, T] = {}
 
     async def ask(member: Member) -> None:
         with contextlib.suppress(*CONNECTION_ERRORS):

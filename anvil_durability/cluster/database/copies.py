@@ -38,7 +38,7 @@ class LocalCopies:
     def read(cls, layout: StorageLayout) -> LocalCopies:
         try:
             return cls(**json.loads(DatabaseFiles(layout).copies.read_bytes()))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return cls()
 
     def write(self, layout: StorageLayout) -> None:

@@ -56,7 +56,7 @@ def restore_mirror(mirror: MirrorDirectory, end: WalEnd, directory: Path) -> Non
             settings = {**_SETTINGS, "recovery_target_timeline": str(end.timeline)}
             restore(point, directory, settings, _remove_patroni_settings)
             return
-        except (MirrorDamaged, EmbeddedPostgresError):
+        except MirrorDamaged, EmbeddedPostgresError:
             if point == points[-1]:  # An older base backup remains until the WAL covers all of the newest.
                 raise
 

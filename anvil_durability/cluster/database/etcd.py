@@ -190,7 +190,7 @@ class EtcdServer:
     def _identity(self) -> dict[str, str]:
         try:
             return dict(json.loads(self._files.etcd_identity.read_bytes()))
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return {}
 
     def _command(self) -> list[str]:

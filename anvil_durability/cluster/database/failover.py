@@ -110,7 +110,7 @@ class Failover:
         patroni = HttpsClient(self._tls, host.address, host.patroni_port, _PROBE_SECONDS)
         try:
             status = json.loads(patroni.call("/patroni"))
-        except (ServiceError, ValueError):
+        except ServiceError, ValueError:
             return False
         finally:
             patroni.close()

@@ -193,7 +193,7 @@ class GrantStore:
         self._change((), {})
         return self.view
 
-    def watch_grant(self) -> Generator[Grant, None, None]:
+    def watch_grant(self) -> Generator[Grant]:
         """Yield each new grant. Another thread may do this. The view stays as it is, because a watch can lag."""
         with contextlib.closing(self.etcd.watch(self._key("grant"))) as values:
             for value in values:

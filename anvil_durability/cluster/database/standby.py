@@ -106,6 +106,6 @@ class ReadCheck:
         try:
             [(position,)] = self._session.query(_REPLAYED_END)
             view = self._store.read()
-        except (ServiceError, psycopg.Error):
+        except ServiceError, psycopg.Error:
             return None
         return (view.revision("grant"), position) if view.may_read(self._name, position) else None

@@ -72,7 +72,7 @@ def read_cluster_database_status(layout: StorageLayout) -> ClusterDatabaseStatus
     try:
         age_seconds = time.time() - status_path(layout).stat().st_mtime
         found = json.loads(status_path(layout).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     if age_seconds > _STALE_SECONDS:
         problem = f"The database agent of this node has not reported for {age_seconds:.0f} s. See the node's log."

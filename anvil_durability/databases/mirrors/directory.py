@@ -128,7 +128,7 @@ class MirrorDirectory:
         """Return the cluster and generation of a replicated database's mirror, or "" for any other mirror."""
         try:
             return (self.path / _LINEAGE).read_text(errors="replace")
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return ""
 
     def write_lineage(self, lineage: str) -> None:

@@ -53,7 +53,7 @@ def read_database_status(layout: StorageLayout) -> DatabaseStatus | None:
     """Return the published status, or None unless a node with an embedded database runs on `layout`."""
     try:
         document = json.loads(layout.database_status.read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return DatabaseStatus(
         path=document["path"],

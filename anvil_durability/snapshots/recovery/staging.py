@@ -117,7 +117,7 @@ def _shard_row(store: StorePath, shard: FoundShard) -> tuple[object, ...] | None
             header, status = unpack_header(file.read(SHARD_HEADER_BYTES)), os.fstat(file.fileno())
     except PermissionError:
         raise  # The shard is intact, and must not be reported as lost.
-    except (OSError, BadFrame):
+    except OSError, BadFrame:
         return None
     stripes = header.stripes
     if (header.blob_id, header.index, stripes.shard_bytes) != (shard.blob_id, shard.index, status.st_size):

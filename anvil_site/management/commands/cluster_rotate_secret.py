@@ -69,7 +69,7 @@ class Command(ControlCommand):
         while True:
             try:
                 progress = secret_rotation.advance(version, given["skip"], origin=self.origin(given))
-            except (OperationalError, InterfaceError):
+            except OperationalError, InterfaceError:
                 connections.close_all()
                 awaited = "the cluster's database"
             else:

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from datetime import UTC, datetime
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlsplit
 
 import psycopg
@@ -51,7 +51,6 @@ _SILENCE_SECONDS = 8.0
 _POLL_SECONDS = 0.5
 _REFUSAL_SECONDS = 2.0
 _UNKNOWN = "The state of repairs is unknown: the database is unreachable"
-_T = TypeVar("_T")
 
 
 class Command(ControlCommand):
@@ -145,9 +144,9 @@ class Command(ControlCommand):
             self.stdout.write("\n" + "\n".join(map(printable, sentences)))
 
 
-def _in_background(work: Callable[[], _T]) -> Future[_T]:
+def _in_background[T](work: Callable[[], T]) -> Future[T]:
     """Run `work` in a thread that does not keep the command from exiting."""
-    result: Future[_T] = Future()
+    result: Future[T] = Future()
 
     def run() -> None:
         try:
@@ -208,7 +207,7 @@ def _is_database_affected(layout: StorageLayout, node: RunningNode) -> bool:
         return True
     try:
         view = fetch_view(feed_path(node.socket_dir), _POLL_SECONDS)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     primary = database.primary if database is not None else None
     if primary and any(view.names.get(each.node_id) == primary and each.state != "alive" for each in view.members):
@@ -265,7 +264,7 @@ def _removal_problems(layout: StorageLayout, document: dict[str, Any]) -> list[s
         record = require_membership(layout)
         if "nodes" in document:
             return [still_running_message(name) for name in find_running(record.cluster_id)]
-    except (DatabaseError, InterfaceError, ClusterError, StorageError, OSError):
+    except DatabaseError, InterfaceError, ClusterError, StorageError, OSError:
         return []  # The rest of the status reports failures of the database and the stores.
     hosts = (document["cluster_database"] or {}).get("members", ())
     responding = {host["name"] for host in hosts if host["role"] != "unreachable"}
@@ -279,7 +278,7 @@ def _member_names() -> dict[str, str]:
 
     try:
         return dict(ClusterMember.objects.values_list("node_id", "name"))
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         return {}
 
 

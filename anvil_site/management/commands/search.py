@@ -8,7 +8,7 @@ import re
 import shlex
 from argparse import ArgumentParser, ArgumentTypeError
 from collections.abc import Callable, Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from django.core.management.base import CommandError
 
@@ -17,7 +17,7 @@ from anvil_site.s3_requests import bucket_and_prefix, require_endpoint, send_jso
 from control.management.command import AnvilCommand
 from control.management.output import printable
 
-Page: TypeAlias = Mapping[str, Any]
+type Page = Mapping[str, Any]
 
 _PAGE_SIZE: Final = 1_000
 _MORE: Final = "These are the first {count} hits, and there {are} more. Raise --limit, or use --all."

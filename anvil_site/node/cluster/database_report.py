@@ -32,7 +32,7 @@ def read_cluster_database(layout: StorageLayout) -> ClusterDatabase | None:
     for name, path in (("node", files.certificate), ("authority", files.ca_certificate)):
         try:
             expiries[name] = expiry = _read_expiry(path)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             problems.append(f"The cluster certificate {path} is missing or damaged. Check its drive.")
             continue
         if (remaining := expiry - datetime.now(UTC)) < EXPIRY_WARNING:

@@ -63,7 +63,7 @@ def variables_for_command(environ: Mapping[str, str]) -> dict[str, str]:
     try:
         options = load_options(environ)
         member = find_member(survey_for_command(options.storage_paths)) if options.embedded_database else None
-    except (InvalidOptions, StorageError):
+    except InvalidOptions, StorageError:
         return {}
     return {} if member is None else member_variables(member, environ)
 

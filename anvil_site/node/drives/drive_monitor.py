@@ -132,6 +132,6 @@ class DriveMonitor:
                     sync_directory(path)
             else:
                 return fault
-        except (NotAStore, OSError):
+        except NotAStore, OSError:
             return fault
         return probe_store(store)

@@ -172,5 +172,5 @@ def _is_alive(pid: str) -> bool:
     """Return whether the process exists and is not a zombie."""
     try:
         return Path(f"/proc/{int(pid)}/stat").read_text().rsplit(")", 1)[1].split()[0] not in ("Z", "X")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False

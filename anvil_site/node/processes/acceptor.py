@@ -116,7 +116,7 @@ class Acceptor:
         """Accept one pending connection, and return whether there was one."""
         try:
             connection, _ = self._listening.accept()
-        except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+        except BlockingIOError, InterruptedError, ConnectionAbortedError:
             return False  # Another worker accepted the connection, or the client disconnected.
         except OSError as error:
             if error.errno not in _EXHAUSTED:

@@ -211,7 +211,7 @@ class _InheritedSocketServer(uvicorn.Server):
         return protocol
 
     @contextlib.contextmanager
-    def capture_signals(self) -> Generator[None, None, None]:
+    def capture_signals(self) -> Generator[None]:
         yield
 
 

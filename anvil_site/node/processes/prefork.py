@@ -88,7 +88,7 @@ def fork_children(supervisor: socket.socket, import_steward: Callable[[], None])
             import_steward()
         environ, keys, plan = message
         received = {number: socket.recv_fds(supervisor, 1, 1)[1][0] for number in _descriptors(plan)}
-    except (ConnectionError, IndexError):  # The supervisor has exited or given up.
+    except ConnectionError, IndexError:  # The supervisor has exited or given up.
         sys.exit(1)
     os.environ.clear()
     os.environ.update(environ)

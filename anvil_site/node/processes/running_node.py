@@ -70,7 +70,7 @@ def is_node_running(layout: StorageLayout) -> bool:
         os.kill(read_running_node(layout).pid, 0)
     except PermissionError:
         return True  # The node runs under another account.
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True
 

@@ -80,6 +80,6 @@ def _read(store: Path) -> ImportMarker | None:
         fields = json.loads((store / _FILE).read_bytes())
         if fields.pop("format") == _FORMAT and max(fields["activities"], default=0) == latest:
             return ImportMarker(**fields)
-    except (FileNotFoundError, ValueError, KeyError, TypeError):
+    except FileNotFoundError, ValueError, KeyError, TypeError:
         pass
     return ImportMarker([latest], written_nanoseconds=latest)

@@ -41,7 +41,7 @@ def select_environment(given: Mapping[str, str], flags: Mapping[str, Any]) -> Sh
 def _read_record(paths: Sequence[Path]) -> RecordedOptions | None:
     try:
         return read_recorded_options(find_layout(inspect_volumes(paths, "true").stores)) if paths else None
-    except (StorageError, OSError):  # The start reports unusable stores.
+    except StorageError, OSError:  # The start reports unusable stores.
         return None
 
 

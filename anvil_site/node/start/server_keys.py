@@ -55,6 +55,6 @@ def adopt_server_keys(layout: StorageLayout, node_id: str, options: Options, *, 
 def _has_unused_key_file(layout: StorageLayout, options: Options) -> bool:
     try:
         stored = parse_server_key(layout.secret_encryption_key.read_text())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return isinstance(stored, bytes) and stored not in options.secret_keys[1].values()

@@ -77,7 +77,7 @@ def with_server_key(options: Options, survey: StorageSurvey) -> Options:
     files = reconstruct_node_files(survey) or (read_all_files(layout) if layout.root in survey.found else {})
     try:
         key = parse_server_key(files[str(layout.secret_encryption_key.relative_to(layout.root))].decode())
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         raise StorageError(
             "The stores that are present cannot restore the server key. If the node had its key as an option, set "
             "ANVIL_SECRET_ENCRYPTION_KEY, its ID and the previous keys as there. If it generated the key, mount more "

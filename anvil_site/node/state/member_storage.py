@@ -234,7 +234,7 @@ class MemberStorage(NodeStorage):
             mirrors.update(is_replicating=role in ("primary", "standby"))
             if role is None and status and status.tolerated_failures and not self.layout.control_file.exists():
                 mirrors.delete()
-        except (OSError, StorageError, ClusterError):  # They come from the primary store, whose monitor reports them.
+        except OSError, StorageError, ClusterError:  # They come from the primary store, whose monitor reports them.
             return RunOutcome.FAILED
         return RunOutcome.DONE
 

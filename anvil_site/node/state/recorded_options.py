@@ -73,7 +73,7 @@ def read_recorded_options(layout: StorageLayout) -> RecordedOptions | None:
         document.setdefault("retained_names", None)
         document.setdefault("former_regions", ())
         return RecordedOptions(**{field.name: document[field.name] for field in dataclasses.fields(RecordedOptions)})
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return None
 
 

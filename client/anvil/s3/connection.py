@@ -159,7 +159,7 @@ class S3Connection:
         connection = self._idle_or_new(call.route)
         try:
             self._write(connection, call)
-        except (OSError, http.client.HTTPException, CommandFailed):
+        except OSError, http.client.HTTPException, CommandFailed:
             connection.close()
         return self._use_prefetched(call, connection)
 
@@ -393,7 +393,7 @@ class S3Connection:
         try:
             for block in blocks:
                 connection.send(block)
-        except (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
+        except BrokenPipeError, ConnectionResetError, ssl.SSLEOFError:
             return False  # A store may reject a request without reading its body.
         return True
 

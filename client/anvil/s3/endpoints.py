@@ -148,7 +148,7 @@ def _root_user_endpoint(storage_path: str, environment: Mapping[str, str]) -> En
     for store in _stores(storage_path) if user and password else ():
         try:
             node = json.loads((store / "run" / "node.json").read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             continue
         address = re.sub(r"^0\.0\.0\.0:", "127.0.0.1:", node["api_address"]).replace("[::]", "[::1]")
         url = node["api_url"] if node["admin_url"].startswith("https:") else f"http://{address}"

@@ -50,7 +50,7 @@ class LogView(View):
             lines = list(log_lines(**filters, before=number)[: PAGE_SIZE + 1])
         except DomainError as error:
             problem = str(error)
-        except (DatabaseError, InterfaceError):
+        except DatabaseError, InterfaceError:
             problem = "The regional database is unreachable. Each node also logs to standard error."
         nodes = list(Node.objects.order_by("hostname", "node_id"))
         hosts = {node.node_id: node.hostname for node in nodes}

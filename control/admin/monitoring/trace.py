@@ -56,9 +56,9 @@ class TraceView(View):
             after, lines, dropped = poll_trace(int(body["watcher"]), int(body["after"]))
         except DomainError as error:
             return JsonResponse({"error": error_text(error)}, status=400)
-        except (ValueError, TypeError, AttributeError, KeyError):
+        except ValueError, TypeError, AttributeError, KeyError:
             return JsonResponse({"error": "The request is invalid. Reload the page."}, status=400)
-        except (DatabaseError, InterfaceError):
+        except DatabaseError, InterfaceError:
             return JsonResponse({"error": "The regional database is unreachable."}, status=503)
         return JsonResponse({"after": after, "lines": lines, "left_out": dropped})
 
@@ -71,6 +71,6 @@ def _rankings(request: HttpRequest) -> dict[str, Any]:
             "clients": busiest_clients(since, by_bytes=by_bytes),
             "buckets": busiest_buckets(since, by_bytes=by_bytes),
         }
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         rankings = {}
     return {"rankings": rankings, "spans": list(_SPANS), "span": span, "by_bytes": by_bytes}

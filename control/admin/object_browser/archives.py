@@ -38,7 +38,7 @@ MAX_DOWNLOADS_PER_USER: Final = 4
 _PIECE_BYTES: Final = 64 * 1024
 """The size of the pieces passed to Django, which holds the last piece of a failed response until garbage collection."""
 
-Chunks = Generator[bytes, None, None]
+Chunks = Generator[bytes]
 _downloads: Final[weakref.WeakKeyDictionary[Chunks, object]] = weakref.WeakKeyDictionary()
 """The user ID of each running download. Weak keys free the slot of a response that is dropped before it starts."""
 _downloads_lock: Final = threading.Lock()
@@ -60,7 +60,7 @@ class ArchiveCheckView(BucketJsonView):
             selection, after = parse_selection(body["items"]), Cursor(*map(str, body.get("after") or ()))
             resume_key, offset = body.get("resume") or ("", 0)
             offset = max(0, int(offset))
-        except (ValueError, KeyError, TypeError, OverflowError):
+        except ValueError, KeyError, TypeError, OverflowError:
             return self.malformed_request()
         scanner = Scanner(self.objects, past_time(request), SCAN_LIMIT, CHECKS_PER_STEP + 1)
         page = take(selection.scan(scanner, after), CHECKS_PER_STEP)

@@ -32,7 +32,7 @@ class DeletionCountView(BucketJsonView):
         try:
             body = parse_json(request.body)
             selection, all_versions = parse_selection(body["items"]), body.get("all_versions") is True
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return self.malformed_request()
         found = count_deletion(self.objects, selection, all_versions=all_versions)
         versioning = versioning_of(self.bucket)
@@ -61,7 +61,7 @@ class DeletionView(BucketJsonView):
             after = tuple(map(str, body.get("after") or START_CURSOR))
             if len(after) != len(START_CURSOR):
                 raise ValueError(f"after has {len(after)} texts")
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             return self.malformed_request()
         if after == START_CURSOR:
             details = {"identity": self.acting_as, "all_versions": all_versions}

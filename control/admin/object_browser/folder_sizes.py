@@ -19,7 +19,7 @@ class FolderSizesView(BucketJsonView):
         try:
             body = parse_json(request.body)
             after, prefix, *subfolders = (text.encode().decode() for text in (body.get("after", ""), *body["folders"]))
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except ValueError, KeyError, TypeError, AttributeError:
             return self.malformed_request()
         totals, last = count_folders(self.objects, prefix, subfolders, after, uploads=body.get("uploads") is True)
         return JsonResponse({"totals": [totals[each] for each in (prefix, *subfolders)], "next": last})

@@ -44,7 +44,7 @@ class MoveView(BucketJsonView):
             conflicts = {_text(key): _text(etag) for key, etag in body.get("conflicts", {}).items()}
             given = body.get("unfinished")
             begun = PartialCopy(_text(given[0]), _text(given[1]), _text(given[2]), 0) if given else None
-        except (ValueError, LookupError, TypeError, AttributeError):
+        except ValueError, LookupError, TypeError, AttributeError:
             return self.malformed_request()
         target = destination_buckets(cast(AdminUser, request.user), self.bucket).filter(name=bucket).first()
         if target is None:

@@ -47,7 +47,7 @@ class UndoView(BucketJsonView):
             newest, links = float(body["newest"]) if "newest" in body else None, body.get("links") is True
             if mode not in PLANNERS:
                 return self.malformed_request()
-        except (ValueError, KeyError, TypeError, AttributeError, OverflowError):
+        except ValueError, KeyError, TypeError, AttributeError, OverflowError:
             return self.malformed_request()
         undo = SelectionUndo(self.objects, selection, mode, moment, partial(require_versioning, self.bucket))
         if newest is not None and not after and not links:

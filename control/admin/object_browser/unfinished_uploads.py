@@ -81,7 +81,7 @@ def _chosen(values: list[str]) -> list[tuple[str, str]]:
     """Return the key and ID in each field. Neither may be empty, or the request would delete something else."""
     try:
         chosen = [(key.encode().decode(), upload.encode().decode()) for key, upload in map(parse_json, values)]
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         chosen = []
     if not 0 < len(chosen) <= UPLOADS_PER_PAGE or not all(map(all, chosen)):
         raise BadRequest(f"Choose 1 to {UPLOADS_PER_PAGE} uploads.")

@@ -36,7 +36,7 @@ class UploadView(BucketJsonView):
                 int(body.get("number", 0)),
                 int(body.get("size", 0)),
             )
-        except (ValueError, KeyError, TypeError, AttributeError, OverflowError):
+        except ValueError, KeyError, TypeError, AttributeError, OverflowError:
             return self.malformed_request()
         origin = request.headers.get("Origin") or page_origin(request)
         uploads = BrowserUploads(self.objects, store_endpoint(request, self.objects.access), origin)

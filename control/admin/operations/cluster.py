@@ -101,7 +101,7 @@ class ClusterView(View):
         rehearse(lambda: _perform_action(action, request.POST, _origin(request)))
         try:
             now = str(cluster_status.status().redundancy)
-        except (DatabaseError, InterfaceError):
+        except DatabaseError, InterfaceError:
             now = ""  # The action itself will report the database error.
         return confirmation_page(
             request,

@@ -103,7 +103,7 @@ def repair_card() -> dict[str, Any]:
         summary = repair_status.summarize(get_deployment().regional.region)
         tier_problems = "\n".join(tiers.problems())
         lost_objects_problem = lost_objects.problem()
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
     text, protection = "", summary.protection
     if summary.redundancy.short.degraded:

@@ -22,7 +22,7 @@ class BodyFields:
     def __init__(self, body: bytes) -> None:
         try:
             document = json.loads(body)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise bad_body("The body is not valid JSON.") from None
         if not isinstance(document, dict):
             raise bad_body("The body must be a JSON object.")
@@ -53,7 +53,7 @@ class BodyFields:
             moment = datetime.fromisoformat(text)
             if moment.tzinfo is not None:
                 return moment.astimezone(UTC).replace(microsecond=0)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             pass
         raise bad_body(f"The field {name} is {text[:64]!r}. Use a time such as 2030-01-31T12:00:00Z.")
 

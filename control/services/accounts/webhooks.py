@@ -227,7 +227,7 @@ def readable_url(webhook: Webhook, *, key_ring: KeyRing) -> str:
     """Return the complete URL, or the redacted one if its key is lost, so that it can still be shown and replaced."""
     try:
         return decrypt_url(webhook, key_ring=key_ring)
-    except (EncryptionKeyMissing, DecryptionError):
+    except EncryptionKeyMissing, DecryptionError:
         return webhook.url
 
 

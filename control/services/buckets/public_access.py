@@ -59,7 +59,7 @@ def _with_public_objects(states: QuerySet[BucketStateRow]) -> list[int]:
             .filter(found__isnull=False)
             .values_list("pk", flat=True)
         )
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         logger.warning("The regional database cannot say which buckets have public objects.", exc_info=True)
         return []
 

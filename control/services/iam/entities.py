@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from django.core.exceptions import ObjectDoesNotExist
 from django.db import models, transaction
@@ -21,7 +21,6 @@ from control.services.origin import AuditOrigin
 from dataplane.access.policy.former_names import DELETED_PATH
 from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource, QuotaExceeded
 
-Row = TypeVar("Row", bound=models.Model)
 PolicyOwner = App | IamGroup | IamRole
 """An entity that can have inline and attached policies."""
 
@@ -48,7 +47,7 @@ def lock_and_reload(row: PolicyOwner, *fields: str) -> None:
         raise NoSuchResource(str(row._meta.verbose_name), row.name) from None
 
 
-def get_by_name(rows: QuerySet[Row], kind: str, name: str) -> Row:
+def get_by_name[Row: models.Model](rows: QuerySet[Row], kind: str, name: str) -> Row:
     """Return the row with the given name, falling back to a case-insensitive match. Raises `NoSuchResource`."""
     found = rows.filter(name=name).first() or rows.filter(name__iexact=name).first()
     if found is None:
@@ -56,12 +55,12 @@ def get_by_name(rows: QuerySet[Row], kind: str, name: str) -> Row:
     return found
 
 
-def check_name_available(rows: QuerySet[Row], kind: str, name: str) -> None:
+def check_name_available[Row: models.Model](rows: QuerySet[Row], kind: str, name: str) -> None:
     if rows.filter(name__iexact=name).exists():
         raise AlreadyExists(kind, name)
 
 
-def check_quota(rows: QuerySet[Row], what: str, limit: int) -> None:
+def check_quota[Row: models.Model](rows: QuerySet[Row], what: str, limit: int) -> None:
     if rows.count() >= limit:
         raise QuotaExceeded(f"The number of {what}", limit)
 

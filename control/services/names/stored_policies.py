@@ -53,7 +53,7 @@ def remove_access(name: HeldName, origin: AuditOrigin) -> bool:
     try:
         with transaction.atomic(router.db_for_write(VectorBucketRow)):
             removal.from_vector_buckets()
-    except (DatabaseError, InterfaceError):  # Ending someone's access must not depend on that database.
+    except DatabaseError, InterfaceError:  # Ending someone's access must not depend on that database.
         logger.warning("The policies of vector buckets may still name the %s.", name, exc_info=True)
         return False
     return True

@@ -61,7 +61,9 @@ class Redundancy:
 def redundancy(lost: Collection[int], count: ShardCount | None) -> Redundancy:
     """Return the current redundancy, given the numbers of the unreachable stores. Raises django.db.Error."""
     known = _from_shards(lost, count)
-    return Redundancy(DegradedCounts(*map(max, astuple(known.short), astuple(_from_failed_repairs()))), known.is_exact)
+    return Redundancy(
+        DegradedCounts(*map(max, astuple(known.short), astuple(_from_failed_repairs()), strict=True)), known.is_exact
+    )
 
 
 def _from_failed_repairs() -> DegradedCounts:

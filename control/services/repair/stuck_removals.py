@@ -24,7 +24,7 @@ def problem(store: Store) -> str:
         return ""
     try:
         (moves, _), (rebalance, _) = pass_states([MOVES, REBALANCE]).values()
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         return ""
     if moves.last is None or not (shards := moves.last.counts.get(f"{store.number}/{STUCK}")):
         return ""

@@ -58,7 +58,7 @@ def measure() -> DatabaseHealth:
         with connection.cursor() as cursor:
             cursor.execute(_HEALTH, ["," in connection.settings_dict["HOST"]])
             rows.append(cursor.fetchone())
-    return DatabaseHealth(*map(max, *rows))
+    return DatabaseHealth(*map(max, *rows, strict=True))
 
 
 def update_metrics() -> None:

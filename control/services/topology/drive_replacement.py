@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable
 from dataclasses import asdict
 from datetime import timedelta
-from typing import Final, TypeVar
+from typing import Final
 
 from django.db.models import QuerySet
 
@@ -21,8 +21,6 @@ from dataplane.errors import Conflict, Unavailable
 from dataplane.metadata.models import LeaseRow
 from dataplane.metadata.models.fields import ClockTimestamp
 from dataplane.shards.store.store_health import FaultReason
-
-T = TypeVar("T")
 
 WAIT_SECONDS: Final = 20.0
 """The time that a node has to act. It probes its drives every few seconds."""
@@ -75,7 +73,7 @@ def answer(number: int, refusal: str) -> None:
     _rows(number).update(cursor={"refusal": refusal})
 
 
-def _wait_for(find: Callable[[], T | None], deadline: float) -> T | None:
+def _wait_for[T](find: Callable[[], T | None], deadline: float) -> T | None:
     while (found := find()) is None and time.monotonic() < deadline:
         time.sleep(_POLL_SECONDS)
     return found

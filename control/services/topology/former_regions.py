@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 from uuid import UUID
 
 from django.db import IntegrityError, transaction
@@ -19,8 +19,6 @@ from control.services import audit
 from control.services.origin import AuditOrigin
 from control.services.topology import regions
 from dataplane.errors import Conflict, NoSuchResource
-
-Row = TypeVar("Row", bound=Model)
 
 
 def was_used(region: Region) -> bool:
@@ -105,7 +103,7 @@ def _insert_all(rows: Mapping[str, list[dict[str, Any]]]) -> Region:
     return Region.objects.get(pk=region.pk)
 
 
-def _insert(model: type[Row], values: Mapping[str, Any], **replaced: object) -> Row:
+def _insert[Row: Model](model: type[Row], values: Mapping[str, Any], **replaced: object) -> Row:
     """Insert a row without the columns that a later release has dropped."""
     columns = {field.attname for field in model._meta.concrete_fields if not field.primary_key}
     return model._default_manager.create(**{name: values[name] for name in columns & values.keys()} | replaced)

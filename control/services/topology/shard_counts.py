@@ -155,7 +155,7 @@ def count_now(numbers: Collection[int], *, region: str) -> ShardTotal | None:
         return None
     try:
         return ShardCount(0.0, 0.0, shard_counts.count_shards().stores).on(numbers)
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         return None
 
 

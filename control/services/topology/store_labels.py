@@ -33,5 +33,5 @@ def rebuilding_stores(region: str) -> frozenset[int]:
         return frozenset()
     try:
         return stores_awaiting_repair(awaiting_repair_by_store())
-    except (DatabaseError, InterfaceError):
+    except DatabaseError, InterfaceError:
         return frozenset()

@@ -178,7 +178,7 @@ def _ordered(
     def meets(wanted: float, value: str, _values: ConditionLookup) -> bool:
         try:
             return holds(parse(value), wanted)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return False
 
     return ConditionOperator(parse, meets, negated)

@@ -34,7 +34,7 @@ def rewrite_bucket_policy(text: str, bucket: str) -> str | None:
     text = text.strip()
     try:
         text = json.dumps(json.JSONDecoder().raw_decode(text)[0], ensure_ascii=False)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         load_document(text)  # It says what is wrong.
     document = _fields(load_document(text), ("Version", "Id", "Statement"))
     if document.get("Version") != POLICY_VERSION:

@@ -92,7 +92,7 @@ def load_document(text: str) -> dict[str, Any]:
             _too_large()
     except json.JSONDecodeError as error:
         raise MalformedPolicy(f"This policy contains invalid Json at {describe_json_error(error)}") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise MalformedPolicy("This policy contains invalid Json") from None
     if text.count("?") > MAX_SINGLE_WILDCARDS:
         raise MalformedPolicy(f"A policy can hold {MAX_SINGLE_WILDCARDS} question marks at most")

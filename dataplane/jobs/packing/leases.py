@@ -5,14 +5,11 @@ from __future__ import annotations
 import random
 from collections import defaultdict
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from dataplane.contracts.packs import PACK_LEASES
 
-Item = TypeVar("Item")
 
-
-def by_lease(job: str, items: Iterable[Item], number: Callable[[Item], int]) -> list[tuple[str, list[Item]]]:
+def by_lease[Item](job: str, items: Iterable[Item], number: Callable[[Item], int]) -> list[tuple[str, list[Item]]]:
     """Group the items by the name of their lease. The order is random, so that the nodes start with different ones."""
     groups: dict[str, list[Item]] = defaultdict(list)
     for item in items:

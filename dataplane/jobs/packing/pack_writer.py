@@ -100,7 +100,7 @@ class PackWriter:
             _, stripe = await choose_stores(
                 self._transport, size, self._settings(), wanted, storage_class=storage_class
             )
-        except (QuorumNotReached, StorageFull):
+        except QuorumNotReached, StorageFull:
             return False
         best = next(policy.stripes(policy.topology, floor=policy.floor, wanted=wanted), stripe)
         return stripe.profile.m >= best.profile.m
@@ -173,7 +173,7 @@ class PackWriter:
                 return None
             async with aclosing(self._reader.read(version.blob, 0, version.blob.size)) as pieces:
                 data = b"".join([piece async for piece in pieces])
-        except (EncryptionKeyMissing, ObjectDamaged, ReadTimedOut):
+        except EncryptionKeyMissing, ObjectDamaged, ReadTimedOut:
             return None
         return self._reader.envelope.seal_inline(data) if version.blob.encryption else InlineBody(data)
 
@@ -205,6 +205,6 @@ def _is_suitable(loaded: LoadedVersion) -> bool:
     return MAX_UNPACKED_BYTES < version.size <= MAX_PACKED_BYTES and not version.part_count and not loaded.shares_blob
 
 
-async def _as_stream(pieces: Iterable[bytes]) -> AsyncGenerator[bytes, None]:
+async def _as_stream(pieces: Iterable[bytes]) -> AsyncGenerator[bytes]:
     for piece in pieces:
         yield piece

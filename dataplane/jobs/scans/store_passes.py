@@ -171,5 +171,5 @@ def _read_marker(directory: StoreDirectory) -> str:
     try:
         directory.verify_identity()
         return StoreWalk(directory.path).mark()
-    except (ShardFailure, OSError):
+    except ShardFailure, OSError:
         return _UNAVAILABLE

@@ -133,7 +133,7 @@ class TierTransfers:
             seconds = min(MAX_WAIT_SECONDS, 2 + bucket.outage.seconds / 2)
             raise TaskPostponed(error.detail, seconds, priority=WAITING_PRIORITY) from None
 
-    async def _verified_content(self, blob: BlobRecord) -> AsyncGenerator[bytes, None]:
+    async def _verified_content(self, blob: BlobRecord) -> AsyncGenerator[bytes]:
         verify, index = self._verifier_of(blob), 0
         async with aclosing(read_content(self._transport, blob)) as segments:
             async for segment in segments:

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from functools import partial
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 from uuid import UUID
 
 from dataplane.contracts.objects import InlineBody, ObjectVersion, PartRecord
@@ -34,8 +34,6 @@ from dataplane.metadata.listings.inventory import InventoryCursor, OpenUpload, U
 from dataplane.objects.compression.blocks import DamagedBlockError, decode_block
 
 OBJECT_CONCURRENCY = 8
-
-Item = TypeVar("Item")
 
 
 class VerifiedBucket(NamedTuple):
@@ -250,7 +248,7 @@ def _has_same_content(seen: ObjectVersion, current: ObjectVersion) -> bool:
     )
 
 
-async def _check_concurrently(
+async def _check_concurrently[Item](
     check: Callable[[Item], Awaitable[VerifyFinding | None]], items: Sequence[Item]
 ) -> Iterator[VerifyFinding]:
     """Check the items with bounded concurrency and return the findings in their original order."""

@@ -9,16 +9,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable, Sequence
 from dataclasses import dataclass
-from typing import Generic, TypeVar, cast
+from typing import cast
 
 from dataplane.contracts.standby import BucketSwitching
 from dataplane.errors import Overloaded, Unavailable
 from dataplane.runtime.fairness.fair_queue import Entry, FairQueue
 from dataplane.runtime.fairness.requester import NO_REQUESTER, Flow, current_requester
 from dataplane.telemetry import tracing
-
-Item = TypeVar("Item")
-Outcome = TypeVar("Outcome")
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +35,7 @@ class BatchLimits:
 DEFAULT_LIMITS = BatchLimits()
 
 
-class Batcher(Generic[Item, Outcome]):
+class Batcher[Item, Outcome]:
     """Queues items and passes them to `run` in batches.
 
     `run(items)` returns one outcome per item, in order. Items with the same `identity` never share a batch.

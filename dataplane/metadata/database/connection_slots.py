@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import TypeAlias
 
 from psycopg_pool import PoolTimeout, TooManyRequests
 
@@ -19,8 +18,8 @@ from dataplane.runtime.fairness.requester import NO_REQUESTER, Requester, curren
 
 MAX_WAITING_TRANSACTIONS = 2048
 
-_Waiter: TypeAlias = tuple[Requester, asyncio.Future[None]]
-_Queue: TypeAlias = FairQueue[_Waiter]
+type _Waiter = tuple[Requester, asyncio.Future[None]]
+type _Queue = FairQueue[_Waiter]
 
 
 class ConnectionSlots:

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from datetime import datetime
-from typing import TypeVar
 
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import statement
-
-Result = TypeVar("Result")
 
 IS_IN_TIME = statement("SELECT WHERE clock_timestamp() < %(deadline)s::timestamptz")
 
@@ -18,7 +15,7 @@ class DeadlinePassedError(Exception):
     """A transaction began too late. It wrote nothing."""
 
 
-async def write_before(
+async def write_before[Result](
     pool: MetadataPool, deadline: datetime, work: Callable[[Connection], Awaitable[Result]], *, what: str
 ) -> Result:
     """Run `work` in a transaction that begins before `deadline`, or raise `DeadlinePassedError`."""

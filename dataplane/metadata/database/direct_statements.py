@@ -98,7 +98,7 @@ class DirectStatements:
             await self._connection.require_lease()
         try:
             return await self._rows(query, parameters)
-        except (pg.InvalidSqlStatementName, pg.FeatureNotSupported):
+        except pg.InvalidSqlStatementName, pg.FeatureNotSupported:
             # The statement was deallocated, or a migration changed a column. Nothing ran, so a retry is safe.
             self.forget()
             return await self._rows(query, parameters)

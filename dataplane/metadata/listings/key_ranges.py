@@ -6,7 +6,7 @@ A set is a sorted tuple of ranges that neither overlap nor touch.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, key_successor, prefix_end
 
@@ -30,7 +30,7 @@ class KeyRange(NamedTuple):
         return KeyRange(max(self.start, start), self.stop) if start < self.stop else None
 
 
-KeyRanges: TypeAlias = tuple[KeyRange, ...]
+type KeyRanges = tuple[KeyRange, ...]
 
 ALL_KEYS: Final[KeyRanges] = (KeyRange.below(""),)
 NO_KEYS: Final[KeyRanges] = ()

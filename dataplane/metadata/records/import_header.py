@@ -74,6 +74,6 @@ def _time(name: str, text: str) -> datetime:
         time = datetime.fromisoformat(text)
         if time.tzinfo is not None and time >= _EARLIEST:
             return time.astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         pass
     raise ValueError(f"The field {name} must be an ISO 8601 time since 1970, with a time zone.")

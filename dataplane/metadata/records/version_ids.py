@@ -54,7 +54,7 @@ def id_timestamp(identifier: str) -> datetime | None:
     try:
         number = int.from_bytes(base64.b32hexdecode(identifier.upper()))
         return _EPOCH + (number >> _RANDOM_BITS) * _MICROSECOND
-    except (binascii.Error, ValueError, OverflowError):
+    except binascii.Error, ValueError, OverflowError:
         return None
 
 

@@ -115,7 +115,7 @@ class RepairScanRows:
         """Return a value that changes when the database is replaced by a copy that may be older."""
         try:
             [(found,)] = await self._pool.read(self._lineage, {})
-        except (psycopg.ProgrammingError, psycopg.NotSupportedError, psycopg.errors.ObjectNotInPrerequisiteState):
+        except psycopg.ProgrammingError, psycopg.NotSupportedError, psycopg.errors.ObjectNotInPrerequisiteState:
             [(found,)] = await self._pool.read(LINEAGE, {})  # Some managed servers do not expose their WAL.
         return str(found)
 

@@ -7,12 +7,10 @@ transaction locks the lease's row. It either commits before another process can 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import LEASE, statement
-
-Result = TypeVar("Result")
 
 
 class Lease(Protocol):
@@ -55,7 +53,7 @@ async def require_lease(connection: Connection, lease: Lease) -> None:
         raise LeaseLostError(f"the lease {lease.name!r} with the token {lease.token} is over; nothing was written")
 
 
-async def write_under_lease(
+async def write_under_lease[Result](
     pool: MetadataPool, lease: Lease, work: Callable[[Connection], Awaitable[Result]], *, what: str
 ) -> Result:
     """Run `work` in a transaction fenced by `lease`. Raises `LeaseLostError` or any error from `work`."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, OrderedDict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 UNBATCHED: Final = "unbatched"
 """The payload field that keeps a task out of batches. Such tasks form a second subqueue of their bucket."""
@@ -22,8 +22,6 @@ SUBQUEUE: Final = f"""((
 LIVE: Final = "dead::int = 0 AND dead::int >= 0"
 """The condition for live tasks that matches `task_by_subqueue` and no other index, whatever the statistics say."""
 LIVE_OR_DEAD: Final = "dead::int IN (0, 1) AND dead::int >= 0"
-
-Member = TypeVar("Member")
 
 
 class Subject(NamedTuple):
@@ -96,7 +94,7 @@ class RoundRobin:
         self._by_tenant[self._tenant(name)].move_to_end(name)
 
 
-def _least_busy(members: Collection[Member], running: Counter[Member]) -> Member:
+def _least_busy[Member](members: Collection[Member], running: Counter[Member]) -> Member:
     for member in members:
         if not running[member]:
             return member

@@ -236,9 +236,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
 
     # --- Reading ---
 
-    async def _pieces(
-        self, admitted: AuthorizedCall, stream: str
-    ) -> AsyncGenerator[objects_pb2.PutObjectRequest, None]:
+    async def _pieces(self, admitted: AuthorizedCall, stream: str) -> AsyncGenerator[objects_pb2.PutObjectRequest]:
         offset = 0
         while page := await self._records.page(admitted.bucket, stream, offset, values.MAX_PAGE):
             async with aclosing(self._read(admitted, page)) as records:
@@ -248,9 +246,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
                 return
             offset = page[-1].position.offset + page[-1].size
 
-    async def _read(
-        self, admitted: AuthorizedCall, found: Sequence[StoredRecord]
-    ) -> AsyncGenerator[messages.Record, None]:
+    async def _read(self, admitted: AuthorizedCall, found: Sequence[StoredRecord]) -> AsyncGenerator[messages.Record]:
         for start in range(0, len(found), READ_CONCURRENCY):
             batch = found[start : start + READ_CONCURRENCY]
             for record in await asyncio.gather(*(self._record(admitted, each) for each in batch)):

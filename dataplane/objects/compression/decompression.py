@@ -37,7 +37,7 @@ class DecompressingReader:
         self._indexes: SizedCache[bytes] = SizedCache(INDEX_CACHE_BYTES)
         self._long_reads = 0
 
-    async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+    async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview]:
         """Yield a non-empty range block by block. Raises `DamagedBlockError` and the errors of `ShardReader.read`.
 
         As in `ShardReader`, threads decode ahead only for a lone long read. Several occupy the cores without that.
@@ -72,7 +72,7 @@ class DecompressingReader:
             for future in pending:
                 future.cancel()
 
-    async def _blocks(self, blob: BlobRecord, numbers: range) -> AsyncGenerator[tuple[int, bytes], None]:
+    async def _blocks(self, blob: BlobRecord, numbers: range) -> AsyncGenerator[tuple[int, bytes]]:
         start, stop = await self._offset(blob, numbers.start), await self._offset(blob, numbers.stop)
         if not 0 <= start < stop <= blob.size:
             raise DamagedBlockError(f"the index places compressed block {numbers.start} outside the blob")

@@ -5,21 +5,19 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Container, Hashable, Sequence
 from heapq import heapify, heappop, heappush
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from dataplane.runtime.fairness.requester import Flow
 
-Item = TypeVar("Item")
 
-
-class Entry(NamedTuple, Generic[Item]):
+class Entry[Item](NamedTuple):
     rank: int
     serial: int
     flow: Flow
     item: Item
 
 
-class FairQueue(Generic[Item]):
+class FairQueue[Item]:
     """Orders waiting items. The cost of an operation does not depend on the number of flows."""
 
     __slots__ = ("_serial", "_size", "_sole", "_tenants")
@@ -93,7 +91,7 @@ class FairQueue(Generic[Item]):
         try:
             entries = self._sole or self._tenants[tenant][app][kind]
             entries.remove(entry)
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return
         heapify(entries)
         self._size -= 1

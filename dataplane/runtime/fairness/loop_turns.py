@@ -12,14 +12,11 @@ import functools
 import types
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from time import thread_time
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 from dataplane.runtime.fairness.fair_queue import Entry, FairQueue
 from dataplane.runtime.fairness.requester import Flow, current_requester
-
-Result = TypeVar("Result")
-Arguments = ParamSpec("Arguments")
 
 MIN_SLICE_SECONDS: Final = 0.002
 MAX_SLICE_SECONDS: Final = 0.010
@@ -126,7 +123,7 @@ def loop_turns() -> LoopTurns:
 
 
 @types.coroutine
-def in_turns(work: Awaitable[Result]) -> Generator[Any, None, Result]:
+def in_turns[Result](work: Awaitable[Result]) -> Generator[Any, None, Result]:
     """Await `work` in the current task. While its requester is costly, each of its steps waits for a turn."""
     turns, steps, rank = loop_turns(), work.__await__(), _NEW
     error: BaseException | None = None
@@ -156,7 +153,7 @@ def in_turns(work: Awaitable[Result]) -> Generator[Any, None, Result]:
         del awaited
 
 
-def takes_turns(
+def takes_turns[**Arguments, Result](
     function: Callable[Arguments, Awaitable[Result]],
 ) -> Callable[Arguments, Coroutine[Any, Any, Result]]:
     """Apply `in_turns` to each call of a coroutine function."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Hashable
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
-Flow: TypeAlias = tuple[Hashable, Hashable, Hashable]
+type Flow = tuple[Hashable, Hashable, Hashable]
 """A tenant, one of its apps, and a kind of request. Requests of one flow are served in order."""
 
 SHARED_FLOW: Final[Flow] = (None, None, None)

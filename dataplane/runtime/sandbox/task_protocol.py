@@ -50,7 +50,7 @@ async def run_task(
                 writer.write(piece)
                 await writer.drain()
             return await _read_response(reader, most)
-    except (ConnectionError, TimeoutError):
+    except ConnectionError, TimeoutError:
         return b""
     finally:
         writer.transport.abort()

@@ -8,7 +8,7 @@ import json
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from importlib.util import find_spec
-from typing import Final, TypeAlias
+from typing import Final
 
 from dataplane.runtime.extras import install_advice
 from dataplane.runtime.sandbox.fork_server import ForkServer
@@ -31,7 +31,7 @@ _DECODE_CHUNK_BYTES: Final = 256 << 10
 _TEXTUAL: Final = (FileKind.TEXT, FileKind.EMAIL)
 
 ExtractionLimits = TaskLimits
-ReadPrefix: TypeAlias = Callable[[int], AsyncGenerator[bytes | memoryview, None]]
+type ReadPrefix = Callable[[int], AsyncGenerator[bytes | memoryview]]
 """Streams the given number of bytes from the beginning of a file."""
 
 

@@ -9,14 +9,14 @@ from collections.abc import Callable
 from email.headerregistry import HeaderRegistry
 from email.message import Message
 from email.policy import EmailPolicy
-from typing import Final, TypeAlias
+from typing import Final
 
 from dataplane.search.extraction.charsets import decode
 from dataplane.search.extraction.file_kinds import FileLabel
 from dataplane.search.extraction.results import TextPieces, encrypted_error, errors_as_gaps
 from dataplane.search.extraction.text_files import read_text
 
-ReadAttachment: TypeAlias = Callable[[bytes, FileLabel], TextPieces]
+type ReadAttachment = Callable[[bytes, FileLabel], TextPieces]
 
 _HEADERS: Final = ("subject", "from", "to", "cc", "bcc", "reply-to", "date", "message-id")
 _MBOX_SEPARATOR: Final = re.compile(rb"^From \S+ .*\d:\d\d.*+\n(?=[\w-]+:)", re.MULTILINE)

@@ -7,7 +7,7 @@ it cannot continue.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from dataplane.search.model.texts import MAX_TEXT_BYTES, MissingTextReason
 
@@ -27,7 +27,7 @@ class ExtractionResult(NamedTuple):
     detail: str = ""
 
 
-TextPieces: TypeAlias = Iterator[str | ExtractionGap]
+type TextPieces = Iterator[str | ExtractionGap]
 
 
 class ExtractionError(Exception):

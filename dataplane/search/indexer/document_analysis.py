@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
-from typing import Final, NamedTuple, TypeAlias, TypeVar
+from typing import Final, NamedTuple
 
 from dataplane.search.model import analysis_v1
 from dataplane.search.model.analysis import Token, key_tokens
@@ -22,8 +22,7 @@ from dataplane.search.postgres.document_rows import IndexedDocument
 from dataplane.search.postgres.passage_rows import StoredPassage
 from dataplane.search.postgres.stemmer import Stemmer
 
-Result = TypeVar("Result")
-StorePassages: TypeAlias = Callable[[Sequence[StoredPassage]], Awaitable[None]]
+type StorePassages = Callable[[Sequence[StoredPassage]], Awaitable[None]]
 
 BATCH_WORDS: Final = 40_000
 INLINE_CHARACTERS: Final = 2_048
@@ -160,9 +159,9 @@ def _base_document(text: ObjectText, body: str) -> IndexedDocument:
     return IndexedDocument(text.key, text.written, body=body or None, reason=text.reason, detail=text.detail or None)
 
 
-async def _inline(work: Callable[..., Result], *arguments: object) -> Result:
+async def _inline[Result](work: Callable[..., Result], *arguments: object) -> Result:
     return work(*arguments)
 
 
-async def _in_thread(work: Callable[..., Result], *arguments: object) -> Result:
+async def _in_thread[Result](work: Callable[..., Result], *arguments: object) -> Result:
     return await asyncio.to_thread(work, *arguments)

@@ -57,7 +57,7 @@ class DocumentTextReader:
         self._slots = asyncio.Semaphore(CONCURRENCY)
         self._lock = asyncio.Lock()
 
-    async def batches(self, versions: Sequence[ObjectVersion]) -> AsyncGenerator[list[ObjectText], None]:
+    async def batches(self, versions: Sequence[ObjectVersion]) -> AsyncGenerator[list[ObjectText]]:
         """Yield one text for each version, in any order. Nothing is read while the caller works on a batch."""
         for_loop: deque[ObjectVersion] = deque()
         for_thread: deque[ObjectVersion] = deque()
@@ -131,7 +131,7 @@ class DocumentTextReader:
         except (ExtractionError, DomainError) as error:
             return _failure(error)
 
-    async def _read(self, version: ObjectVersion, head: bytes, size: int) -> AsyncGenerator[bytes | memoryview, None]:
+    async def _read(self, version: ObjectVersion, head: bytes, size: int) -> AsyncGenerator[bytes | memoryview]:
         """Stream the first `size` bytes of an object, of which `head` has been read already."""
         if version.inline is not None:
             yield self._objects.inline_bytes(version)[:size]

@@ -310,7 +310,7 @@ class DocumentIndexer:
             changes.append(IndexChanges(index, generation, rest, gone))
         await write_under_lease(self._pool, lease, partial(self._write, changes), what="a text index")
 
-    async def _read(self, versions: Sequence[ObjectVersion]) -> AsyncGenerator[list[ObjectText], None]:
+    async def _read(self, versions: Sequence[ObjectVersion]) -> AsyncGenerator[list[ObjectText]]:
         async with contextlib.aclosing(self._texts.batches(versions)) as batches:
             async for texts in batches:
                 failed = sum(not text.text and text.reason is not None and text.reason.is_failure for text in texts)

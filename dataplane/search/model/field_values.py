@@ -54,7 +54,7 @@ def _date(value: str) -> str | None:
         return (
             (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).astimezone(UTC).isoformat(timespec="microseconds")
         )
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

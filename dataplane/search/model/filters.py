@@ -14,7 +14,7 @@ import enum
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
 
@@ -27,7 +27,7 @@ MAX_TEXT: Final = 2_048
 """The maximum length of a value in characters. It matches the S3 Vectors limit for all filterable metadata."""
 MAX_NAME: Final = 256
 
-Scalar: TypeAlias = str | float | bool
+type Scalar = str | float | bool
 
 
 class FilterOperator(enum.StrEnum):
@@ -64,7 +64,7 @@ class AnyOf:
     filters: tuple[SearchFilter, ...]
 
 
-SearchFilter: TypeAlias = FieldCondition | AllOf | AnyOf
+type SearchFilter = FieldCondition | AllOf | AnyOf
 
 MATCH_ALL: Final = AllOf(())
 

@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from dataplane.search.model.analysis import Token
 from dataplane.search.model.passages import MAX_OCCURRENCES
 
-Stems: TypeAlias = Mapping[str, tuple[str, ...]]
+type Stems = Mapping[str, tuple[str, ...]]
 """The folded stems of unfolded words. A stop word has an empty tuple, and a word that is not stemmed is absent."""
 
 AS_WRITTEN: Final = "BD"

@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Final, NamedTuple, TypeVar
-
-Term = TypeVar("Term")
+from typing import Final, NamedTuple
 
 WEIGHTS: Final = (
     (0.002, 6.9), (0.005, 5.8), (0.0125, 4.8), (0.03, 3.9), (0.08, 3.0), (0.2, 2.1), (0.5, 1.1), (1.0, 0.35),
@@ -57,7 +55,7 @@ def group_by_weight(terms: Sequence[str], counts: Sequence[int], sampled: int) -
     return groups
 
 
-def rarest_terms(terms: Sequence[Term], counts: Sequence[int], sampled: int, share: float) -> list[Term]:
+def rarest_terms[Term](terms: Sequence[Term], counts: Sequence[int], sampled: int, share: float) -> list[Term]:
     """Return the rarest terms that together match about `share` of the documents, and at least one term."""
     selected: list[Term] = []
     unmatched = 1.0

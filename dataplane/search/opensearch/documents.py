@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
 from dataplane.search.model.compiled_query import CompiledQuery, CompiledTerm
 from dataplane.search.model.lexemes import STEM_MARK
 from dataplane.search.postgres.document_labels import labels_of
 
-Clause: TypeAlias = dict[str, Any]
+type Clause = dict[str, Any]
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)

@@ -172,7 +172,7 @@ def _size(condition: FieldCondition, value: Scalar) -> tuple[Decimal, Decimal]:
 def _period(condition: FieldCondition, value: Scalar) -> Period:
     try:
         return parse_period(value if isinstance(value, str) else "")
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         reason = "it must be a date or time, as 2026, 2026-01, 2026-01-31 or 2026-01-31T12:00:00Z"
         raise _invalid_condition(condition, reason) from None
 

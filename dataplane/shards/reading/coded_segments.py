@@ -17,7 +17,7 @@ BACKGROUND_TIMEOUTS = FragmentTimeouts(hedge_seconds=5.0, min_hedge_seconds=5.0,
 
 async def read_content(
     transport: ShardTransport, blob: BlobRecord, *, suspect: Iterable[int] = ()
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     """Yield each segment, decoded from verified fragments. The `suspect` shards are read last.
 
     Close the iterator. Raises `TooFewFragmentsError`.

@@ -70,10 +70,10 @@ class ReadSettings:
 class ContentCopy(Protocol):
     """A place that has the content of blobs in one piece, still encrypted, such as a tier or a backup."""
 
-    def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes, None]:
+    def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes]:
         """Yield the bytes [start, stop) of the content."""
 
-    def segments(self, blob: BlobRecord, first: int, stop: int) -> AsyncGenerator[bytes, None]:
+    def segments(self, blob: BlobRecord, first: int, stop: int) -> AsyncGenerator[bytes]:
         """Yield the segments [first, stop) of the content."""
 
 
@@ -110,7 +110,7 @@ class ShardReader:
         self._threads = bulk_threads(1, "cached-reads")
         """The thread that decrypts data from the page cache. It never waits for a drive."""
 
-    def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+    def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview]:
         """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment.
 
         Close the iterator with `aclose` if it is not read to the end. Raises `ObjectDamaged`, `EncryptionKeyMissing`,
@@ -121,7 +121,7 @@ class ShardReader:
         assert self.tiers is not None
         return read_copy(self.tiers, self.envelope, blob, start, stop)
 
-    async def _read_shards(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+    async def _read_shards(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview]:
         ranges = StripeLayout.of(blob).cover(start, stop)
         if not ranges:
             return
@@ -177,9 +177,7 @@ class ShardReader:
         sizer.is_settled |= is_distant
         return sizer
 
-    async def _fast_path(
-        self, spans: SpanReader, ranges: Sequence[SegmentRange]
-    ) -> AsyncGenerator[bytes | memoryview, None]:
+    async def _fast_path(self, spans: SpanReader, ranges: Sequence[SegmentRange]) -> AsyncGenerator[bytes | memoryview]:
         """Yield one piece per range, and stop at the first segment that the fast path cannot return.
 
         Data in the page cache is read on the event loop, one segment per turn. If this is the process's only long
@@ -217,7 +215,7 @@ class ShardReader:
         read: Callable[[Sequence[SegmentRange]], Awaitable[bytes | None]],
         ranges: Sequence[SegmentRange],
         spans: SpanReader,
-    ) -> AsyncGenerator[memoryview, None]:
+    ) -> AsyncGenerator[memoryview]:
         """Read the ranges in batches of `SPAN_SEGMENTS` and yield one piece per range, until `read` returns None."""
         async with aclosing(
             self.read_ahead.spans(read, ranges, spans.segment_bytes, SpanSizer(SPAN_SEGMENTS))
@@ -235,7 +233,7 @@ class ShardReader:
 
 async def read_copy(
     copy: ContentCopy, envelope: Envelope, blob: BlobRecord, start: int, stop: int
-) -> AsyncGenerator[bytes | memoryview, None]:
+) -> AsyncGenerator[bytes | memoryview]:
     """Yield the plaintext bytes [start, stop) of a blob from a copy of its content."""
     stripes = StripeLayout.of(blob)
     if not (ranges := stripes.cover(start, stop)):

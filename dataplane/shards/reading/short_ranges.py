@@ -56,7 +56,7 @@ async def read_short_range(
             data = list(islice(pieces, len(of_part)))
             start, content = _decrypt(blob, cipher, wanted, data) if cipher else _verify(blob, wanted, of_part, data)
             plain.append(memoryview(content)[wanted.start - start : wanted.stop - start])
-    except (BadFrame, DecryptionError):
+    except BadFrame, DecryptionError:
         return None
     metrics.SHARD_FRAMES_GOOD.inc(len(extents))
     return plain

@@ -24,7 +24,7 @@ def read_mark(store: Path, name: str = MARK_FILE) -> float | None:
         return float(document["ended"])
     except FileNotFoundError:
         return None
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         return None
 
 

@@ -101,7 +101,7 @@ class StoreWalk:
         try:
             with os.scandir(directory) as entries:
                 names = [e.name for e in entries if _BRANCH.fullmatch(e.name) and e.is_dir(follow_symlinks=False)]
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return
         yield from sorted(names)
 

@@ -398,7 +398,7 @@ class PeerLink:
             url = URL.build(scheme="http", host=host, port=port, path=LENGTHS)
             try:
                 response = await self.session.http.post(url, data=body, headers=headers, allow_redirects=False)
-            except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError):
+            except aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError:
                 self._address += 1
                 if left < len(keys) or len(addresses) == 1:
                     raise

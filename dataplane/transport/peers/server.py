@@ -130,7 +130,7 @@ class PeerServer:
             return None
         try:
             admitted = self._authenticate(scope)
-        except (PeerAuthError, PeerRequestRejected):
+        except PeerAuthError, PeerRequestRejected:
             return None
         return ServerStream(admitted, self._serve_stream, self._memory, self._step_seconds)
 

@@ -45,6 +45,6 @@ async def _look_up(call: Call, item: ListedObject | ListedVersion) -> ObjectVers
     version_id = item.version_id if isinstance(item, ListedVersion) else None
     try:
         version = await call.objects.head(call.bucket, item.key, version_id)
-    except (NotFound, MarkerNotAllowed):
+    except NotFound, MarkerNotAllowed:
         return None
     return version if version.last_modified == item.last_modified else None

@@ -69,7 +69,7 @@ def _wants_server_sent(call: Call) -> bool:
     return CONTENT_TYPE in (call.request.header(b"accept") or "")
 
 
-async def _respond(call: Call, pieces: AsyncGenerator[bytes, None], content_type: str) -> Response:
+async def _respond(call: Call, pieces: AsyncGenerator[bytes], content_type: str) -> Response:
     headers = [(b"content-type", content_type.encode()), (b"cache-control", b"no-cache")]
     try:
         await anext(pieces)  # A refusal is raised before the first, empty piece.
@@ -87,7 +87,7 @@ async def _respond(call: Call, pieces: AsyncGenerator[bytes, None], content_type
 
 async def _stream_bucket(
     call: Call, watches: WatchManager, watch_filter: WatchFilter, *, server_sent: bool
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     async def still_allowed() -> bool:
         permission = await _permission(call, call.bucket)
         if permission is None or (watch_filter.shows_origin and not permission.shows_origin):
@@ -111,14 +111,14 @@ async def _stream_bucket(
             yield piece
 
 
-async def _lines(watch: OpenWatch, watch_filter: WatchFilter) -> AsyncGenerator[bytes, None]:
+async def _lines(watch: OpenWatch, watch_filter: WatchFilter) -> AsyncGenerator[bytes]:
     yield _KEEP_ALIVE  # The client gets the headers now, not with the first event.
     with suppress(DomainError):  # The client reconnects and gets the error then.
         async for events in watch.batches():
             yield _json_lines(map(watch_filter.minio_record, events)) or _KEEP_ALIVE
 
 
-async def _stream_all_buckets(call: Call, watches: WatchManager) -> AsyncGenerator[bytes, None]:
+async def _stream_all_buckets(call: Call, watches: WatchManager) -> AsyncGenerator[bytes]:
     query, tenant_id = _query(call), call.tenant_id
     if tenant_id is None:
         raise S3Error("AccessDenied")

@@ -350,7 +350,7 @@ def _midnight(element: Element) -> datetime:
     try:
         moment = datetime.fromisoformat(element.text.strip())
         moment = moment.replace(tzinfo=UTC) if moment.tzinfo is None else moment.astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise element.malformed("must be an ISO 8601 date") from None
     if moment.time() != time():
         raise invalid_argument("Date", element.text, "'Date' must be at midnight GMT")

@@ -67,7 +67,7 @@ def run_leases(data: bytes) -> None:
     servicer = LeaseServicer(Anybody(), Anybody(), MemoryLeases())  # type: ignore[arg-type]
     try:
         reply = asyncio.run(getattr(servicer, name)(kind.FromString(data[1:]), SimpleNamespace()))
-    except (DecodeError, DomainError):
+    except DecodeError, DomainError:
         return
     reply.SerializeToString()
 
@@ -94,7 +94,7 @@ def run_objects(data: bytes) -> None:
 
     try:
         asyncio.run(call())
-    except (DecodeError, DomainError):
+    except DecodeError, DomainError:
         return
 
 
@@ -119,7 +119,7 @@ def run_put_header(data: bytes) -> None:
         header = objects_pb2.PutObjectHeader.FromString(data)
         values.guards_of(header.conditions, values.put_token_of(header))
         headers = values.headers_of_put(header)
-    except (DecodeError, DomainError):
+    except DecodeError, DomainError:
         return
     assert not any("\n" in value or "\r" in value for value in headers.values())
 

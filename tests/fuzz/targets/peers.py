@@ -145,7 +145,7 @@ def run_request(data: bytes) -> None:
     path, line, payload = source.choose(PATHS), source.line(), source.rest()
     try:
         description = json.loads(line)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return
     peer = _peer()
     if isinstance(description, dict):

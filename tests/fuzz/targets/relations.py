@@ -65,7 +65,7 @@ def run_caveat(data: bytes) -> None:
         check_caveat(caveat)
         value = json.loads(said or "null")
         evaluate_caveat(caveat, {}, {"it": value})
-    except (InvalidArgument, OverLimit, ValueError, RecursionError):
+    except InvalidArgument, OverLimit, ValueError, RecursionError:
         return
 
 

@@ -33,7 +33,7 @@ def run_message(data: bytes) -> None:
 
     try:
         frames = asyncio.run(read())
-    except (DecryptionError, EncryptionKeyMissing):
+    except DecryptionError, EncryptionKeyMissing:
         assert data != _messages()[0], "a genuine message is refused"
     else:
         assert frames == _FRAMES

@@ -83,7 +83,7 @@ def _signed(body: bytes) -> str | None:
     try:
         claims = json.loads(body)
         return jwt.encode(claims, jwt.Key.from_secret(SECRET)) if isinstance(claims, dict) else None
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         return None
 
 

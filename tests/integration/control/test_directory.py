@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from datetime import UTC, datetime, timedelta
-from typing import TypeVar
 
 import pytest
 from django.db import connections
@@ -31,10 +30,8 @@ from dataplane.ports import Directory
 from tests.support.doubles.memory_regional_buckets import MemoryRegionalBuckets
 from tests.support.waiting import until
 
-R = TypeVar("R")
 
-
-async def in_thread(function: Callable[[], R]) -> R:
+async def in_thread[R](function: Callable[[], R]) -> R:
     """ORM code from a test's event loop, as another process would run it: the directory hears nothing of it."""
 
     def call() -> R:

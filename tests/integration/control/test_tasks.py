@@ -120,7 +120,7 @@ def test_two_operators_and_a_program_at_once(control_databases: Databases, origi
     def requeued(task_id: int) -> int | None:
         try:
             return tasks.requeue(task_id, origin=origin).pk
-        except (NoSuchResource, OperationAborted):
+        except NoSuchResource, OperationAborted:
             return None
         finally:
             connections.close_all()

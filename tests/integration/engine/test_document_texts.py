@@ -30,7 +30,7 @@ class Objects:
         self._data = data
         self.bytes_read = 0
 
-    async def read(self, _version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes, None]:
+    async def read(self, _version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes]:
         self.bytes_read += stop - start
         for place in range(start, stop, 1 << 20):
             yield self._data[place : min(stop, place + (1 << 20))]

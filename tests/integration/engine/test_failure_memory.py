@@ -144,7 +144,7 @@ async def upload(stored: Stored, halfway: Callable[[], Awaitable[None]] | None =
             if index == 4 and halfway:
                 await halfway()
         await blob.finish()
-    except (QuorumNotReached, ConnectionResetError):
+    except QuorumNotReached, ConnectionResetError:
         await blob.discard()
 
 

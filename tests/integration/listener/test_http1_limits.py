@@ -236,7 +236,7 @@ def _answers(port: int) -> bool:
         try:
             client.request("GET", "/bytes/1")
             return client.reply().status == 200
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             return False
 
 

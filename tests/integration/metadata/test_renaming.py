@@ -145,7 +145,7 @@ async def test_nothing_is_lost_between_all_kinds_of_writers(
                         await each.rename(bucket, await order(each, bucket, old, new))
                     case _:
                         await each.delete(bucket, [DeleteItem(old)])
-            except (NoSuchKey, OperationAborted):
+            except NoSuchKey, OperationAborted:
                 pass
 
     outcomes = await asyncio.gather(*(write(each) for each in [store, other_store] * 4), return_exceptions=True)

@@ -77,7 +77,7 @@ class Node:
             assert self.process.poll() is None, f"ended with {self.process.returncode}: {self.log_text()}"
             try:
                 return self.description["pid"] == self.process.pid and self.get("/ready")[0] == 200
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 return False
 
         wait_until(ready, "the node is ready", seconds)

@@ -25,7 +25,7 @@ from tests.support.waiting import until
 ENDLESS = 1 << 40
 
 
-async def read(start: int, stop: int) -> AsyncGenerator[bytes, None]:
+async def read(start: int, stop: int) -> AsyncGenerator[bytes]:
     """An object of so many bytes as anybody likes."""
     line = b"1234567\n"
     for _ in range(start, stop, 1 << 16):
@@ -75,7 +75,7 @@ async def test_one_tenants_queries_leave_room_for_another(queries: QueryRunner) 
 async def test_an_endless_compressed_line_is_refused_early(queries: QueryRunner) -> None:
     member = gzip.compress(b"1" * (32 << 20))
 
-    async def read_members(start: int, stop: int) -> AsyncGenerator[bytes, None]:
+    async def read_members(start: int, stop: int) -> AsyncGenerator[bytes]:
         offset = start % len(member)
         yield (member * ((stop - start) // len(member) + 2))[offset : offset + stop - start]
 

@@ -117,7 +117,7 @@ def write(bucket: str, journal: str, stop_file: str, *endpoints: str) -> None:
                 outcome = "conflict"
             except CommitStateUnknownException:
                 outcome = "unknown"
-            except (RESTError, OSError):
+            except RESTError, OSError:
                 outcome = "unavailable"
             with open(journal, "a") as lines:
                 lines.write(f"{number} {outcome}\n")

@@ -26,7 +26,7 @@ def send(app: App, method: str, path: str, query: str = "", body: bytes = b"") -
     """Return the response, or None if the region is unreachable, asks for a retry, or names another."""
     try:
         reply = app.raw(method, path, query, body=body)
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return None
     return None if reply.status in (301, 503) else reply
 

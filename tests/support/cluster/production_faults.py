@@ -260,5 +260,5 @@ def _is_served(address: tuple[str, int], context: ssl.SSLContext | None, path: s
             with closing(http.client.HTTPResponse(connection)) as response:
                 response.begin()
                 return response.status == 200
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return False

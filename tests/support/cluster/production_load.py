@@ -32,7 +32,7 @@ def request(app: App, method: str, key: str, body: bytes = b"") -> Reply | None:
     """Return the reply, or None if the node is unreachable or responds with 503."""
     try:
         reply = app.raw(method, f"/{BUCKET}/{key}", body=body)
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return None
     return None if reply.status == 503 else reply
 

@@ -146,7 +146,7 @@ class RegisterClients(ClientThreads):
     def _ask(self, app: App, what: str, method: str, key: str, **more: object) -> Reply | None:
         try:
             reply = app.raw(method, f"/{BUCKET}/{key}", **more)  # type: ignore[arg-type]
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             reply = None
         with self._lock:
             self.answers[f"{what} {reply.status if reply else 'no answer'}"] += 1

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import fields
-from typing import Any, TypeVar
+from typing import Any
 
 from dataplane.contracts.objects import ObjectVersion, UploadRecord
 
-Row = TypeVar("Row", ObjectVersion, UploadRecord)
 
-
-def page_of(
+def page_of[Row: (ObjectVersion, UploadRecord)](
     rows: Iterable[Row], prefix: str, delimiter: str, after: str, limit: int
 ) -> tuple[tuple[Row, ...], tuple[str, ...], str | None, str | None]:
     """Return a page's rows, its common prefixes, and the key and ID after which the next page starts.

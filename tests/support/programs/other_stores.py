@@ -287,6 +287,6 @@ def _stores_objects(store: OtherStore) -> bool:
         if not s3.list_buckets()["Buckets"]:
             s3.create_bucket(Bucket="ready")
         s3.put_object(Bucket="ready", Key="probe", Body=bytes(4096))
-    except (BotoCoreError, ClientError):
+    except BotoCoreError, ClientError:
         return False
     return True

@@ -166,7 +166,7 @@ def patroni_pair(patroni: Path, folder: Path) -> Iterator[PatroniPair]:
     try:
         pair.start()
         yield pair
-    except (AssertionError, psycopg.Error):
+    except AssertionError, psycopg.Error:
         print(*(member.log() for member in pair.members), sep="\n")
         raise
     finally:

@@ -85,7 +85,7 @@ class Queries:
 
     async def run(
         self, _selection: object, size: int, read: Callable[[int, int], AsyncIterator[bytes]]
-    ) -> AsyncGenerator[tuple[FrameKind, bytes], None]:
+    ) -> AsyncGenerator[tuple[FrameKind, bytes]]:
         async for piece in read(0, size):
             yield FrameKind.RECORDS, piece
 

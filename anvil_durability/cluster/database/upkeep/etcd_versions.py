@@ -45,7 +45,7 @@ def _recorded(path: Path) -> tuple[Version, Version]:
     try:
         found = json.loads(path.read_bytes())
         return tuple(found["cluster"]), tuple(found["server"])
-    except (FileNotFoundError, ValueError, KeyError):
+    except FileNotFoundError, ValueError, KeyError:
         return (), ()
 
 

@@ -85,7 +85,7 @@ def etcd_error(output: str) -> str:
             text = ": ".join(str(entry[field]) for field in ("msg", "error") if field in entry)
             if entry["level"] in ("fatal", "panic"):
                 return text
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             continue
         if text.startswith("failed to start etcd"):
             last_warning = text

@@ -133,7 +133,7 @@ class PathProbe:
             else:
                 stream = await self._connect()
             sample = _NOT_CONNECTED if stream is None else await self._send(stream, size)
-        except (PeerFailed, OSError):
+        except PeerFailed, OSError:
             self.close()
             return
         self._is_doubtful = not is_large and sample.seconds * PROBE_BYTES / size >= SLOW_SECONDS / 2

@@ -55,7 +55,7 @@ class StandbyEndpoint:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         try:
             response: Response = StreamingResponse(await self._provider.accept(Request(scope, receive).stream()))
-        except (DecryptionError, EncryptionKeyMissing, ClientDisconnect):
+        except DecryptionError, EncryptionKeyMissing, ClientDisconnect:
             response = Response(status_code=403)
         await response(scope, receive, send)
 

@@ -62,5 +62,5 @@ def parse_log_line(raw: bytes) -> LogLine | None:
             str(found["message"]),
             {name: value for name, value in found.items() if name not in _STANDARD_FIELDS},
         )
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         return None

@@ -10,16 +10,14 @@ import asyncio
 import os
 import threading
 from collections.abc import Coroutine
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 _lock = threading.Lock()
 _loop: asyncio.AbstractEventLoop | None = None
 _forked = False
 
 
-def run_in_loop(work: Coroutine[Any, Any, T]) -> T:
+def run_in_loop[T](work: Coroutine[Any, Any, T]) -> T:
     """Run `work` in the background loop and block until it returns. An interrupt (Ctrl-C) cancels it."""
     try:
         loop = _running_loop()

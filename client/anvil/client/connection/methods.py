@@ -4,20 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from google.protobuf.message import Message
 
 from anvil.client import protocol as pb
 from anvil.client.connection.download_chunks import decode_chunk
 
-Q = TypeVar("Q", bound=Message)
-R = TypeVar("R")
-M = TypeVar("M", bound=Message)
-
 
 @dataclass(frozen=True, slots=True)
-class Method(Generic[Q, R]):
+class Method[Q: Message, R]:
     """A gRPC method: its HTTP/2 path, request type and response decoder."""
 
     path: str
@@ -25,7 +21,7 @@ class Method(Generic[Q, R]):
     decode: Callable[[bytes], R]
 
 
-def _method(service: str, name: str, request: type[Q], response: type[M]) -> Method[Q, M]:
+def _method[Q: Message, M: Message](service: str, name: str, request: type[Q], response: type[M]) -> Method[Q, M]:
     return Method(f"/anvil.v1.{service}/{name}", request, response.FromString)
 
 

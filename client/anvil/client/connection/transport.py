@@ -12,7 +12,7 @@ import weakref
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final, TypeVar
 
 import grpc
 import grpc.aio
@@ -141,7 +141,7 @@ class _Stream:
         return TimedOut(f"nothing moved for {self._timeout:g} s", request_id=dict(self._metadata)["x-request-id"])
 
 
-class UploadCall(_Stream, Generic[Q, R]):
+class UploadCall[Q: Message, R](_Stream):
     def __init__(self, transport: GrpcTransport, method: Method[Q, R], apart: bool) -> None:
         super().__init__(transport, transport.timeout, apart)
         self._method = method
@@ -157,7 +157,7 @@ class UploadCall(_Stream, Generic[Q, R]):
                 await self._call.write(message)
         except TimeoutError:
             raise self._stalled() from None
-        except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
+        except grpc.aio.AioRpcError, asyncio.InvalidStateError:
             return False
         return not self._call.done()
 
@@ -179,7 +179,7 @@ class UploadCall(_Stream, Generic[Q, R]):
                 raise self._first_status.in_place_of(error) from None
 
 
-class DownloadCall(_Stream, Generic[Q, R]):
+class DownloadCall[Q: Message, R](_Stream):
     """A server-streaming call. `ended` is true once the server has completed the stream."""
 
     ended = False

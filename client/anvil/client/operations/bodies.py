@@ -24,7 +24,7 @@ class UploadBody(Protocol):
     size: int | None
     """The size in bytes, or None if it is not known in advance."""
 
-    def pieces(self) -> AsyncGenerator[bytes, None]:
+    def pieces(self) -> AsyncGenerator[bytes]:
         """Yield the content in non-empty chunks of at most `CHUNK_BYTES`."""
 
     async def rewind(self) -> bool:
@@ -58,7 +58,7 @@ class _BytesBody:
         self._data = data
         self.size: int | None = self._view.nbytes
 
-    async def pieces(self) -> AsyncGenerator[bytes, None]:
+    async def pieces(self) -> AsyncGenerator[bytes]:
         if isinstance(self._data, bytes) and 0 < len(self._data) <= CHUNK_BYTES:
             yield self._data
             return
@@ -78,7 +78,7 @@ class _FileBody:
         self._waits = waits
         self.size: int | None = size
 
-    async def pieces(self) -> AsyncGenerator[bytes, None]:
+    async def pieces(self) -> AsyncGenerator[bytes]:
         while piece := await self._waits.disk(self._file.read, CHUNK_BYTES):
             yield _require_bytes(piece)
 
@@ -94,7 +94,7 @@ class _BufferedBody:
         self._pieces = pieces
         self.size: int | None = sum(map(len, pieces))
 
-    async def pieces(self) -> AsyncGenerator[bytes, None]:
+    async def pieces(self) -> AsyncGenerator[bytes]:
         for piece in self._pieces:
             yield piece
 
@@ -111,7 +111,7 @@ class _StreamBody:
         self._begun = False
         self.size: int | None = None
 
-    async def pieces(self) -> AsyncGenerator[bytes, None]:
+    async def pieces(self) -> AsyncGenerator[bytes]:
         self._begun = True
         while self._first:
             yield self._first.pop(0)

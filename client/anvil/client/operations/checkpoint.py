@@ -52,7 +52,7 @@ class Checkpoint:
         rows = [row for line in text.splitlines() if (row := _parse_line(line)) is not None]
         try:
             return CheckpointHeader(**rows[0]), {row["number"]: CheckpointPart(**row) for row in rows[1:]}
-        except (IndexError, KeyError, TypeError):
+        except IndexError, KeyError, TypeError:
             raise ValueError(f"{self._path} is no checkpoint of an upload: name another file, or delete it") from None
 
     def begin(self, begun: CheckpointHeader, parts: Iterable[CheckpointPart] = ()) -> None:

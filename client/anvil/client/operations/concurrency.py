@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Coroutine
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from anvil.client.operations.session import AsyncIoStrategy, ClientSession
 
-T = TypeVar("T")
 
-
-class _TaskSet(Generic[T]):
+class _TaskSet[T]:
     """A set of running tasks. Only `count` may be accessed from outside the event loop."""
 
     def __init__(self) -> None:
@@ -37,9 +35,9 @@ class _TaskSet(Generic[T]):
         await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def run_concurrently(
-    session: ClientSession, jobs: AsyncGenerator[Callable[[ClientSession], Coroutine[Any, Any, T]], None], most: int
-) -> AsyncGenerator[T, None]:
+async def run_concurrently[T](
+    session: ClientSession, jobs: AsyncGenerator[Callable[[ClientSession], Coroutine[Any, Any, T]]], most: int
+) -> AsyncGenerator[T]:
     """Run up to `most` jobs concurrently and yield their results as they finish.
 
     `jobs` is consumed lazily. The caller must close this generator.

@@ -7,7 +7,7 @@ import inspect
 import random
 import time
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 from anvil.client import protocol as pb
 from anvil.client.errors import LeaseLost, NotFound, PreconditionFailed
@@ -18,8 +18,8 @@ from anvil.client.operations.session import ClientSession
 from anvil.client.values import Lease, ObjectInfo, Written
 from anvil.s3.backoff import Backoff
 
-ManifestUpdate: TypeAlias = Callable[[bytes | None], bytes]
-AsyncManifestUpdate: TypeAlias = Callable[[bytes | None], bytes | Awaitable[bytes]]
+type ManifestUpdate = Callable[[bytes | None], bytes]
+type AsyncManifestUpdate = Callable[[bytes | None], bytes | Awaitable[bytes]]
 
 MAX_BYTES: Final = 1 << 20
 _BACKOFF: Final = Backoff(first_seconds=0.01, factor=2.0, max_seconds=1.0)

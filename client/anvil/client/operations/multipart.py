@@ -125,7 +125,7 @@ class _MultipartUpload:
 
     async def _jobs(
         self, body: UploadBody
-    ) -> AsyncGenerator[Callable[[ClientSession], Coroutine[Any, Any, CheckpointPart]], None]:
+    ) -> AsyncGenerator[Callable[[ClientSession], Coroutine[Any, Any, CheckpointPart]]]:
         async with aclosing(body.pieces()) as pieces:
             number, buffered, size = 1, list[bytes](), 0
             async for piece in pieces:

@@ -7,7 +7,7 @@ import os
 import secrets
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from anvil.client import protocol as pb
 from anvil.client.connection.download_chunks import DownloadChunk
@@ -18,8 +18,8 @@ from anvil.client.operations.bodies import Progress
 from anvil.client.operations.conversions import object_info
 from anvil.client.operations.session import ClientSession, RetryState
 
-_Download: TypeAlias = DownloadCall[pb.GetObjectRequest, DownloadChunk]
-_Sink: TypeAlias = Callable[[memoryview], object]
+type _Download = DownloadCall[pb.GetObjectRequest, DownloadChunk]
+type _Sink = Callable[[memoryview], object]
 
 _EMPTY: Final = memoryview(b"")
 _SAVE_BUFFER_BYTES: Final = 4 << 20

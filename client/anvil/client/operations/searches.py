@@ -44,7 +44,7 @@ def _to_json(value: Any) -> Any:
 
 async def search(
     session: ClientSession, request: pb.SearchRequest, limit: int | None, on_page: Callable[[pb.SearchResponse], None]
-) -> AsyncGenerator[Hit, None]:
+) -> AsyncGenerator[Hit]:
     """Yield up to `limit` hits, fetching pages as needed. A page can be empty although more follow."""
     left = limit
     while left is None or left > 0:

@@ -59,7 +59,7 @@ class BlockingIoStrategy:
         return function(*arguments)
 
 
-def run_sync(operation: Coroutine[Any, Any, T]) -> T:
+def run_sync[T](operation: Coroutine[Any, Any, T]) -> T:
     """Run an operation that uses `BlockingIoStrategy` and return its result.
 
     It and its callbacks run in this thread.
@@ -72,7 +72,7 @@ def run_sync(operation: Coroutine[Any, Any, T]) -> T:
     raise RuntimeError("an operation of the blocking client waited for an event loop")
 
 
-def iterate_sync(items: AsyncIterator[T]) -> Iterator[T]:
+def iterate_sync[T](items: AsyncIterator[T]) -> Iterator[T]:
     """Iterate synchronously over an asynchronous iterator that uses `BlockingIoStrategy`."""
 
     async def step() -> T:

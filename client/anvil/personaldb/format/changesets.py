@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 import apsw
@@ -27,7 +27,6 @@ from anvil.personaldb.format.values import (
 )
 
 Tables = Mapping[str, SqliteTable]
-Result = TypeVar("Result")
 
 BUSY_MILLISECONDS: Final = 30_000
 ROW_ERRORS: Final = (apsw.ConstraintError, apsw.MismatchError, apsw.SQLError, apsw.TooBigError)
@@ -378,7 +377,7 @@ def references(database: apsw.Connection, tables: Tables) -> list[RowReference]:
     return [RowReference(child, parents[child, number], tuple(columns)) for (child, number), columns in found.items()]
 
 
-def in_transaction(database: apsw.Connection, work: Callable[[], Result]) -> Result:
+def in_transaction[Result](database: apsw.Connection, work: Callable[[], Result]) -> Result:
     """Run `work` and bring the full-text indexes up to date. All writes are then durable, or have not happened."""
     database.execute("BEGIN IMMEDIATE")
     try:

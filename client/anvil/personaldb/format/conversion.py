@@ -65,7 +65,7 @@ def apply_or_skip(database: apsw.Connection, old: SqliteSchema, migration: Migra
     database.execute("SAVEPOINT migration")
     try:
         schema = apply_migration(database, old, migration)
-    except (InapplicableMigrationError, MisnamedTableError):
+    except InapplicableMigrationError, MisnamedTableError:
         database.execute("ROLLBACK TO migration")
         schema = None
     database.execute("RELEASE migration")

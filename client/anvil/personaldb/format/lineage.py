@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from anvil.personaldb.format.layout import SchemaLayout, TableLayout
-
-Value = TypeVar("Value")
 
 QualifiedName = tuple[str, str]
 """A table and a column. The empty column stands for the table itself."""
@@ -86,7 +84,7 @@ def new_names(lineage: Lineage) -> dict[QualifiedName, QualifiedName]:
     return result
 
 
-def rename_keys(values: Mapping[QualifiedName, Value], lineage: Lineage) -> dict[QualifiedName, Value]:
+def rename_keys[Value](values: Mapping[QualifiedName, Value], lineage: Lineage) -> dict[QualifiedName, Value]:
     """Return the values under the later names of their keys, without those of dropped tables and columns."""
     names = new_names(lineage)
     return {names[name]: value for name, value in values.items() if name in names}
