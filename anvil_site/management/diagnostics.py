@@ -112,7 +112,8 @@ def _fetch(path: str) -> str:
         with open_without_proxy(f"{local_url()}{path}", _TIMEOUT_SECONDS, verify=False) as reply:
             return str(reply.read().decode())
     except urllib.error.HTTPError as error:  # The response body explains why the node is not ready.
-        return error.read().decode()
+        with error:
+            return error.read().decode()
 
 
 def _database(alias: str, **extra_queries: str) -> dict[str, Any]:

@@ -31,6 +31,7 @@ def _setting(document: Any) -> str:
 
 WORDINGS: Final[dict[str, Wording | None]] = {
     "Bucket": Wording("Buckets", _bucket),
+    "BucketStandby": Wording("Standbys", lambda row: f"{row.bucket.name} in {row.region.name}"),
     "Node": Wording("Nodes", lambda row: row.hostname or row.node_id),
     "AdminUser": Wording("Console accounts"),
     "App": Wording("Apps"),

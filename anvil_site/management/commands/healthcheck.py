@@ -34,7 +34,8 @@ class Command(AnvilCommand):
             with open_without_proxy(url, _TIMEOUT_SECONDS, verify=bool(given["url"])) as reply:
                 self.stdout.write(reply.read().decode(), ending="")
         except urllib.error.HTTPError as error:
-            self.stdout.write(error.read().decode(errors="replace"), ending="")
+            with error:
+                self.stdout.write(error.read().decode(errors="replace"), ending="")
             sys.exit(1)
         except OSError as error:
             if isinstance(reason := getattr(error, "reason", None), ssl.SSLCertVerificationError):

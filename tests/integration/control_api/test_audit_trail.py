@@ -71,6 +71,7 @@ def test_events_wait_for_a_writable_database() -> None:
         connection.cursor().execute("SET LOCAL transaction_read_only = on")
         with pytest.raises(InternalError, match="read-only"):
             writer.flush()
+        transaction.set_rollback(True)
     writer.flush()
     assert EVENTS.get().created_at == event.occurred_at
 
