@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import datetime
+import functools
 import logging
 import socket
 from collections.abc import Callable, Sequence
@@ -23,6 +24,7 @@ from aioquic.tls import CipherSuite, SessionTicket
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import NameOID
 
 from gossip.cluster_secret import ClusterSecret
@@ -251,7 +253,7 @@ class QuicEndpoint(asyncio.DatagramProtocol):
         return connection
 
     def _dialling(self, secret: ClusterSecret, log: SessionSecret) -> QuicConfiguration:
-        """Return the client configuration. It trusts no certificate, so only a resumed session can succeed."""
+        """Return the client configuration. It trusts no peer's certificate, so only a resumed session can succeed."""
         return _with_log(_configuration(is_client=True, session_ticket=_ticket(secret)), log)
 
 
@@ -268,6 +270,7 @@ def _close_unauthenticated(connection: GossipConnection) -> None:
 def _configuration(*, is_client: bool, session_ticket: SessionTicket | None = None) -> QuicConfiguration:
     return QuicConfiguration(
         alpn_protocols=[_PROTOCOL],
+        certificate_verifier=_require_ticket_certificate if is_client else None,
         connection_id_length=_ID_BYTES,
         idle_timeout=IDLE_SECONDS,
         is_client=is_client,
@@ -282,12 +285,27 @@ def _server_configuration() -> QuicConfiguration:
 
     QUIC requires a certificate, so a self-signed one is generated. Only clients that do not know the secret receive it.
     """
+    configuration = _configuration(is_client=False)
+    configuration.certificate, configuration.private_key = _new_certificate()
+    return configuration
+
+
+def _new_certificate() -> tuple[x509.Certificate, ec.EllipticCurvePrivateKey]:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, _SERVER_NAME)])
     builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), *_VALIDITY)
-    configuration = _configuration(is_client=False)
-    configuration.certificate, configuration.private_key = builder.sign(key, SHA256()), key
-    return configuration
+    return builder.sign(key, SHA256()), key
+
+
+@functools.cache
+def _ticket_certificate() -> x509.Certificate:
+    """Return the certificate that aioquic requires in a ticket. Its key is discarded, so no peer can present it."""
+    return _new_certificate()[0]
+
+
+def _require_ticket_certificate(certificates: list[x509.Certificate], _server_name: str | None) -> None:
+    if certificates != [_ticket_certificate()]:
+        raise ValueError("the peer has another CLUSTER_SECRET")
 
 
 def _with_log(configuration: QuicConfiguration, log: SessionSecret) -> QuicConfiguration:
@@ -301,6 +319,7 @@ def _ticket(secret: ClusterSecret) -> SessionTicket:
         cipher_suite=CipherSuite.AES_256_GCM_SHA384,
         not_valid_before=_VALIDITY[0],
         not_valid_after=_VALIDITY[1],
+        peer_certificates=[_ticket_certificate().public_bytes(Encoding.DER)],
         resumption_secret=secret.key,
         server_name=_SERVER_NAME,
         ticket=secret.name.encode(),
