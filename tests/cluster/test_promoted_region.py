@@ -16,9 +16,9 @@ from anvil_durability.cluster.database.state import DatabaseFiles, primary_url
 from anvil_durability.cluster.membership import ClusterFiles, require_membership
 from anvil_durability.databases.postgres import REGIONAL_DATABASE
 from anvil_durability.node_state.primary_store import find_layout
-from tests.cluster.test_added_region import BODY, await_link, in_global_database, read
+from tests.cluster.test_added_region import BODY, await_link, read
 from tests.integration.node.test_cut_off_region import works
-from tests.support.cluster.added_regions import Site, sites
+from tests.support.cluster.added_regions import Site, backdate_reports, sites
 from tests.support.identities import allow, document
 from tests.support.manual.blocks import shell_block
 from tests.support.node_process import READY_SECONDS, STOP_SECONDS
@@ -147,9 +147,7 @@ def test_a_third_region_follows_and_the_lost_one_is_given_up(machines: list[Site
     for site in (europe, asia):
         wait_until(lambda at=site: not admits(at, root, heard) and not admits(at, root, local), "nothing is revived")
 
-    of_home = "region_id = (SELECT id FROM control_region WHERE name = 'us-east-1')"
-    for table, column in (("control_store", "last_seen_at"), ("control_node", "started_at")):
-        in_global_database(europe, f"UPDATE {table} SET {column} = now() - interval '1h' WHERE {of_home} RETURNING id")
+    backdate_reports(find_layout(europe.stores), "us-east-1")
     europe.anvil("admin", "regions", "delete", "--name", "us-east-1", "--lost", "--yes")
     assert "was deleted" in home.refusal("serve", *home.flags)
     europe.anvil("admin", "regions", "reinstate", "--name", "us-east-1")
