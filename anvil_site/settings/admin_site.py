@@ -14,9 +14,10 @@ UNFOLD = {
         {"rel": "icon", "type": "image/svg+xml", "href": lambda request: static("control/anvil.svg")},
     ],
     "STYLES": [lambda request: static("control/console.css"), lambda request: static("control/charts.css")],
-    "SCRIPTS": [lambda request: static("control/time_zone.js")],
+    "SCRIPTS": [lambda request: static("control/time_zone.js"), lambda request: static("control/unfold_changes.js")],
     "SHOW_HISTORY": False,  # The audit trail has the history, including changes by commands, apps and the REST API.
     "SHOW_VIEW_ON_SITE": False,
+    "SHOW_BACK_BUTTON": True,
     "DASHBOARD_CALLBACK": "control.admin.dashboard.fill",
     "SIDEBAR": {"navigation": "control.admin.navigation.sidebar"},
     "COLORS": {
