@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, TypeVar, cast
 
 from django import forms
+from django.conf import settings
 from django.contrib import messages
 from django.contrib.admin import ModelAdmin as StockModelAdmin
 from django.contrib.admin.utils import get_fields_from_path
@@ -79,6 +80,12 @@ def related_rows_link(
     url = reverse(f"admin:control_{model}_changelist")
     query = f"{field or owner._meta.model_name}__id__exact={owner.pk}"
     return format_html('<a href="{}?{}">{}</a>', url, query, count_label(rows.count(), what))
+
+
+def _forbid_framing(response: HttpResponse) -> HttpResponse:
+    """Undo Unfold's `SAMEORIGIN`. A console below a path shares its origin with pages that tenants upload."""
+    response["X-Frame-Options"] = settings.X_FRAME_OPTIONS
+    return response
 
 
 class _NonAtomicAdmin(StockModelAdmin):  # type: ignore[type-arg]
@@ -241,12 +248,14 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):
     actions = None  # Bulk actions are disabled, because each change needs its own service call and audit entry.
     list_per_page = 50
     show_full_result_count = False
-    compressed_fields = True
     list_filter_submit = True
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         title = {"title": capfirst(self.opts.verbose_name_plural)}  # This replaces "Select bucket to change".
-        return super().changelist_view(request, title | (extra_context or {}))
+        return _forbid_framing(super().changelist_view(request, title | (extra_context or {})))
+
+    def changeform_view(self, request: HttpRequest, *arguments: Any, **options: Any) -> Any:
+        return _forbid_framing(super().changeform_view(request, *arguments, **options))
 
     def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest) -> bool:
         """Refuse filters such as `?password__startswith=`, which would reveal a hidden column piece by piece."""

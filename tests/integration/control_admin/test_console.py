@@ -45,6 +45,14 @@ def issued() -> IssuedCredential:
     return apps.create(tenants.create("acme", origin=ORIGIN), "web", key_ring=KEY_RING, origin=ORIGIN)
 
 
+@pytest.mark.parametrize("query", ["", "?_popup=1"])
+def test_lists_and_forms_cannot_be_framed(query: str, client: Client, issued: IssuedCredential) -> None:
+    app = issued.credential.app_id
+    for url in (page("app_changelist"), page("app_add"), page("app_change", app), page("app_delete", app)):
+        response = client.get(url + query)
+        assert (response.status_code, response["X-Frame-Options"]) == (200, "DENY"), url
+
+
 @pytest.mark.parametrize("model", OURS)
 def test_every_listing_opens_for_admin_and_viewer(
     model: str, client: Client, viewer_client: Client, issued: IssuedCredential
