@@ -45,6 +45,7 @@ from s3gateway.iam.adapter import AccountAdapter
 from s3gateway.iam.calls import service_of
 from s3gateway.minio_admin.adapter import MINIO_PREFIX, MinioAdminAdapter
 from s3gateway.operations.call import Call
+from s3gateway.operations.extensions.watch import LISTEN_OPERATION, count_forwarded_watch
 from s3gateway.operations.handlers import Handler, load_handlers
 from s3gateway.operations.remote_copy import send_copy_source
 from s3gateway.regions.certificate_proof import PROOF_PATH
@@ -126,12 +127,7 @@ class Pipeline:
                 return await self._tables.handle(call, now_seconds)
             return await self._serve_s3(call, now_seconds)
         except RemoteRegionError as error:
-            if context.request.relayed_from is not None:
-                raise region_disputed(context.bucket_name) from None
-            relay = self._services.relay
-            if relay is None or not relay.reaches(error.region):
-                raise error.redirect from None
-            return await relay.forward(context, stream, error, now_seconds)
+            return await self._forward(call, error, now_seconds)
         except DomainError as error:
             failure = to_s3_error(error)
             call.authorization.mask_not_found(failure)
@@ -139,6 +135,18 @@ class Pipeline:
         except S3Error as failure:
             call.authorization.mask_not_found(failure)
             raise
+
+    async def _forward(self, call: Call, remote: RemoteRegionError, now_seconds: float) -> Response:
+        """Pass the request to the region that must handle it, or redirect the client."""
+        context, relay = call.context, self._services.relay
+        if context.request.relayed_from is not None:
+            raise region_disputed(context.bucket_name) from None
+        if relay is None or not relay.reaches(remote.region):
+            raise remote.redirect from None
+        response = await relay.forward(context, call.stream, remote, now_seconds)
+        if context.operation is LISTEN_OPERATION and response.status == 200 and remote.bucket is not None:
+            count_forwarded_watch(call, remote.bucket, response)
+        return response
 
     async def _serve_region(self, call: Call, receiver: RegionReceiver, now_seconds: float) -> Response:
         """Serve a request from a node of another region."""
@@ -301,11 +309,13 @@ class Pipeline:
     async def _find_bucket(self, call: Call, operation: Operation) -> None:
         context = call.context
         bucket = await look_up_bucket(self._directory, context.bucket_name)
-        if bucket.region != self._settings.region and not operation.any_region:
-            raise RemoteRegionError(bucket.region, redirect(bucket, self._settings))
-        context.bucket = bucket
+        is_here = bucket.region == self._settings.region or operation.any_region
+        if is_here:
+            context.bucket = bucket
         if context.principal is None:  # Anonymous requests count against the bucket's owner.
             call.flight.assign_tenant(bucket.tenant_id, bucket.tenant_name, bucket.rates)
+        if not is_here:
+            raise RemoteRegionError(bucket.region, redirect(bucket, self._settings), bucket=bucket)
         if EXPECTED_OWNER in context.request.headers:
             check_expected_owner(context.request, bucket)
         if bucket.documents:

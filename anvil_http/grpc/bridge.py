@@ -73,9 +73,14 @@ class OtherRegions(Protocol):
         """Return the client's own metadata if another region has forwarded the call."""
 
     async def forward(
-        self, stream: Http2Stream, region: str, start: Callable[[Channel, grpc_wire.Metadata], ProxiedCall]
+        self,
+        stream: Http2Stream,
+        elsewhere: WrongRegion,
+        start: Callable[[Channel, grpc_wire.Metadata], ProxiedCall],
+        *,
+        is_watch: bool,
     ) -> None:
-        """Run the call that `start` returns for a channel to the region."""
+        """Run the call that `start` returns for a channel to the bucket's region."""
 
 
 class GrpcBridge:
@@ -121,7 +126,7 @@ class GrpcBridge:
                 await call.run()
             except WrongRegion as elsewhere:
                 assert isinstance(call, DirectCall)
-                await self._forward(stream, call, elsewhere.region)
+                await self._forward(stream, call, elsewhere)
             finally:
                 calls.discard(call)
         except grpc_wire.GrpcStatusError as refusal:
@@ -149,10 +154,11 @@ class GrpcBridge:
             stream, method, self._limits, self._partial, may_acknowledge=self.may_acknowledge, reaches=reaches
         )
 
-    async def _forward(self, stream: Http2Stream, call: DirectCall, region: str) -> None:
+    async def _forward(self, stream: Http2Stream, call: DirectCall, elsewhere: WrongRegion) -> None:
         assert self.regions is not None, "only a call that can be forwarded raises WrongRegion"
         with contextlib.closing(call.rewind()) as messages:
-            await call.cancellable(self.regions.forward(stream, region, partial(ProxiedCall, stream, messages)))
+            start, is_watch = partial(ProxiedCall, stream, messages), stream.head.raw_path in _WATCH_METHODS
+            await call.cancellable(self.regions.forward(stream, elsewhere, start, is_watch=is_watch))
 
     def end_watches(self) -> None:
         """End all watches with UNAVAILABLE, so that their clients reconnect to another node."""

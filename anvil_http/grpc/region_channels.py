@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
@@ -15,6 +15,10 @@ import grpc.aio
 from anvil_http.limits import ListenerLimits
 
 Channel = grpc.aio.Channel
+CALLS_PER_CHANNEL: Final = 16
+"""The lowest stream limit that a node advertises. grpcio would make further calls wait until one has ended."""
+_KEPT_CHANNELS: Final = 8
+"""The number of channels to one URL that stay open without calls."""
 _OVERHEAD_BYTES: Final = 64
 _RECONNECT_MILLISECONDS: Final = 500
 
@@ -45,8 +49,16 @@ class Trust(NamedTuple):
     """The name that the server's certificate must have, if that is not the URL's host."""
 
 
+@dataclass(eq=False, slots=True)
+class PooledChannel:
+    url: str
+    trust: Trust | None
+    channel: Channel
+    calls: int = 0
+
+
 class RegionChannels:
-    """A worker's channels, one for each URL. A replaced channel stays open until its calls have ended."""
+    """A worker's channels, as many for each URL as its calls need. Call `release` after `take` or `connect`."""
 
     def __init__(self, limits: ListenerLimits) -> None:
         self._options = [
@@ -54,40 +66,48 @@ class RegionChannels:
             ("grpc.initial_reconnect_backoff_ms", _RECONNECT_MILLISECONDS),
             ("grpc.max_reconnect_backoff_ms", _RECONNECT_MILLISECONDS),
         ]
-        self._current: dict[str, tuple[Channel, Trust | None]] = {}
-        self._users: Counter[Channel] = Counter()
+        self._pools: defaultdict[str, list[PooledChannel]] = defaultdict(list)
+        self._trusts: dict[str, Trust | None] = {}
 
-    def is_connected(self, url: str) -> bool:
-        return url in self._current and self._current[url][0].get_state() is grpc.ChannelConnectivity.READY
+    def take(self, url: str) -> PooledChannel | None:
+        """Return a connected channel that has room for a call, if there is one."""
+        for pooled in self._with_room(url):
+            if pooled.channel.get_state() is grpc.ChannelConnectivity.READY:
+                pooled.calls += 1
+                return pooled
+        return None
 
-    async def connect(self, url: str, trust: Trust | None, timeout_seconds: float) -> None:
-        """Connect to the URL, with TLS unless `trust` is None. Raises `TimeoutError`."""
-        if url not in self._current or self._current[url][1] != trust:
-            former, self._current[url] = self._current.get(url), (self._open(url, trust), trust)
-            if former is not None:
-                await self._close_if_unused(former[0])
-        async with self.using(url) as channel, asyncio.timeout(timeout_seconds):
-            await channel.channel_ready()
-
-    @asynccontextmanager
-    async def using(self, url: str) -> AsyncIterator[Channel]:
-        channel = self._current[url][0]
-        self._users[channel] += 1
+    async def connect(self, url: str, trust: Trust | None, timeout_seconds: float) -> PooledChannel:
+        """Return a channel for a call once it is connected, with TLS unless `trust` is None. Raises `TimeoutError`."""
+        self._trusts[url] = trust
+        if (pooled := next(self._with_room(url), None)) is None:
+            self._pools[url].append(pooled := PooledChannel(url, trust, self._open(url, trust)))
+        pooled.calls += 1
         try:
-            yield channel
-        finally:
-            self._users[channel] -= 1
-            if self._current[url][0] is not channel:
-                await self._close_if_unused(channel)
+            async with asyncio.timeout(timeout_seconds):
+                await pooled.channel.channel_ready()
+        except BaseException:
+            await self.release(pooled)
+            raise
+        return pooled
+
+    async def release(self, pooled: PooledChannel) -> None:
+        """End the use of a channel, and close the unused ones that are surplus or trust a former certificate."""
+        pooled.calls -= 1
+        pool, trust = self._pools[pooled.url], self._trusts[pooled.url]
+        kept = [each for each in pool if each.trust == trust][:_KEPT_CHANNELS]
+        unused = [each for each in pool if not each.calls and each not in kept]
+        for each in unused:
+            pool.remove(each)
+        for each in unused:
+            await each.channel.close(None)
 
     async def aclose(self) -> None:
-        for channel, _ in self._current.values():
-            await channel.close(None)
+        for pooled in [each for pool in self._pools.values() for each in pool]:
+            await pooled.channel.close(None)
 
-    async def _close_if_unused(self, channel: Channel) -> None:
-        if not self._users[channel]:
-            del self._users[channel]
-            await channel.close(None)
+    def _with_room(self, url: str) -> Iterator[PooledChannel]:
+        return (each for each in self._pools[url] if each.calls < CALLS_PER_CHANNEL and each.trust == self._trusts[url])
 
     def _open(self, url: str, trust: Trust | None) -> Channel:
         parts = urlsplit(url)

@@ -512,7 +512,7 @@ async def _open_grpc(
     )
     server = await start_grpc(socket_path, services, native_interceptors(), limits)
     channels = RegionChannels(limits)
-    server.bridge.regions = NativeForwarding(forwarding.receiver, forwarding.relay, channels)
+    server.bridge.regions = NativeForwarding(forwarding.receiver, forwarding.relay, channels, directory, watches)
     try:
         yield server
     finally:

@@ -34,6 +34,10 @@ class TenantLimiter:
         self.idle_sweeps = 0
         self.limit(None, 1)
 
+    def enter(self, app: Hashable) -> None:
+        self.in_flight += 1
+        self.apps[app] = self.apps.get(app, 0) + 1
+
     def leave(self, app: Hashable) -> None:
         self.in_flight -= 1
         self.apps[app] -= 1
@@ -97,7 +101,7 @@ class TenantLimiters:
             raise _overloaded(name, "parallel")
         if traffic.requests is not None and not traffic.requests.try_take(1, monotonic()):
             raise _overloaded(name, "rate")
-        traffic.in_flight += 1
+        traffic.in_flight += 1  # This is `enter`, without the cost of a call.
         traffic.apps[app] = traffic.apps.get(app, 0) + 1
         traffic.idle_sweeps = 0
         return traffic

@@ -16,13 +16,17 @@ class RemoteRegionError(Exception):
     """Another region must handle the request.
 
     `redirect` is the error that sends the client there. `document` is the request body, if it has already been read.
+    `bucket` is the request's bucket, if it exists.
     """
 
-    def __init__(self, region: str, redirect: S3Error, document: bytes | None = None) -> None:
+    def __init__(
+        self, region: str, redirect: S3Error, document: bytes | None = None, *, bucket: BucketRecord | None = None
+    ) -> None:
         super().__init__(region)
         self.region = region
         self.redirect = redirect
         self.document = document
+        self.bucket = bucket
 
 
 async def look_up_bucket(directory: Directory, name: str) -> BucketRecord:

@@ -10,7 +10,6 @@ import asyncio
 import logging
 import secrets
 import time
-from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final, TypeVar
@@ -20,11 +19,11 @@ from yarl import URL
 
 from dataplane.net.resolver import CachingResolver
 from dataplane.net.sessions import create_session, describe_failure, read_body
-from dataplane.telemetry import metrics
 from s3gateway.http.errors import S3Error
 from s3gateway.regions.certificate_proof import MAX_PROOF_BYTES, PROOF_PATH, ProvenCertificates, proven_certificate
 from s3gateway.regions.forwarded_requests import RegionKeys, WrappedRequest
 from s3gateway.regions.relay_header import RELAY_HEADER
+from s3gateway.regions.slots import RegionSlots
 from s3gateway.settings import GatewaySettings
 
 logger = logging.getLogger("s3gateway.regions.links")
@@ -39,8 +38,6 @@ RECOVERY_SECONDS: Final = 1.0
 """How long requests wait for a probe of a region that has failed. The first request after its return thus succeeds."""
 RETRY_SECONDS: Final = 5.0
 """The interval between the probes of a failed address while another one of its region works."""
-MAX_CONNECTIONS: Final = 256
-"""A worker's limit on connections to one address. Further requests wait for one."""
 PIECE_BYTES: Final = 256 << 10
 MAX_HEADERS: Final = 4096
 """The maximum number of response headers. Each metadata entry is a header, and a name can be a single letter."""
@@ -206,13 +203,13 @@ class RegionLinks:
 
     def __init__(self, settings: GatewaySettings, keys: RegionKeys) -> None:
         self._endpoints: Mapping[str, Sequence[str]] = settings.region_endpoints
-        self._max_waiting = max(1, settings.max_parallel_requests // 2)
-        self._waiting: Counter[str] = Counter()
+        self.slots = RegionSlots(max(1, settings.max_parallel_requests // 2))
+        """The slots that bound the number of connections, so that no request waits for one."""
         self._keys = keys
         self._links: dict[str, RegionLink] = {}
         self._resolver = CachingResolver()
         self._session = create_session(
-            aiohttp.TCPConnector(limit=0, limit_per_host=MAX_CONNECTIONS, resolver=self._resolver),
+            aiohttp.TCPConnector(limit=0, resolver=self._resolver),
             connect_seconds=CONNECT_SECONDS,
             read_bufsize=PIECE_BYTES,
             max_headers=MAX_HEADERS,
@@ -229,26 +226,19 @@ class RegionLinks:
     async def send(self, region: str, attempt: Callable[[RegionLink], Awaitable[T]], *, needs_tls: bool) -> T:
         """Return the result of `attempt` on a link to the region, trying another one after `NotSentError`.
 
-        Raises ServiceUnavailable, or SlowDown if so many requests wait for the region that they would keep out others.
+        The caller must hold one of `slots`, or a slot for a watch. Raises ServiceUnavailable.
         """
         links = self._links_to(region, needs_tls=needs_tls)
-        if self._waiting[region] >= self._max_waiting:
-            metrics.S3_REFUSALS_REQUESTS.inc()
-            raise S3Error("SlowDown", f"Too many requests are waiting for the region {region!r}. Please try again.")
-        self._waiting[region] += 1
-        try:
-            await _probe_failed(links)
-            why = links[0].failure
-            while links := [link for link in links if not link.failure]:
-                try:
-                    return await attempt(links.pop(0))
-                except NotSentError as error:
-                    why = str(error)
-                if links:  # Try the others at once, since each timeout would cost seconds.
-                    await asyncio.wait([link.probe() for link in links])
-            raise unreachable(region, why)
-        finally:
-            self._waiting[region] -= 1
+        await _probe_failed(links)
+        why = links[0].failure
+        while links := [link for link in links if not link.failure]:
+            try:
+                return await attempt(links.pop(0))
+            except NotSentError as error:
+                why = str(error)
+            if links:  # Try the others at once, since each timeout would cost seconds.
+                await asyncio.wait([link.probe() for link in links])
+        raise unreachable(region, why)
 
     def _links_to(self, region: str, *, needs_tls: bool) -> list[RegionLink]:
         urls = self._endpoints.get(region, ())

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import AbstractContextManager, ExitStack
 from typing import Final
 
 import aiohttp
@@ -51,11 +52,17 @@ _BUFFERED_BYTES: Final = 16 << 20
 
 
 class RemoteResponse:
-    """The response of another region, and an iterator over its body. Unless that is read to the end, close it."""
+    """The response of another region, and an iterator over its body. It holds a slot until it is closed."""
 
-    def __init__(self, link: RegionLink, head: aiohttp.ClientResponse) -> None:
+    def __init__(self, link: RegionLink, head: aiohttp.ClientResponse, slot: ExitStack) -> None:
         self.head = head
         self._link = link
+        self._slot = slot
+
+    def exchange_slot(self, other: AbstractContextManager[None]) -> None:
+        """Hold `other` instead of the region's slot."""
+        self._slot.close()
+        self._slot.enter_context(other)
 
     def __aiter__(self) -> AsyncIterator[bytes]:
         return self
@@ -75,6 +82,7 @@ class RemoteResponse:
 
     def close(self) -> None:
         """Release the connection, which is reused only if the whole body has arrived."""
+        self._slot.close()
         self.head.release()
 
     async def aclose(self) -> None:
@@ -133,17 +141,23 @@ class RegionRelay:
         now_seconds: float,
         body: Callable[[RegionLink], object] | None = None,
     ) -> RemoteResponse:
-        """Send the client's request. Without `body`, ask only for the source of its copy. Raises ServiceUnavailable."""
+        """Send the client's request. Without `body`, ask only for the source of its copy.
+
+        Raises ServiceUnavailable or SlowDown.
+        """
         request = context.request
         host_bucket = context.bucket_name if context.virtual_host else ""
         routing = Routing(host_bucket, context.for_browser, body is None, context.native_credentials)
         wrapped = self._wrap(request, routing, region, now_seconds)
 
         async def attempt(link: RegionLink) -> RemoteResponse:
-            return RemoteResponse(link, await link.request(wrapped, None if body is None else body(link)))
+            head = await link.request(wrapped, None if body is None else body(link))
+            return RemoteResponse(link, head, slot.pop_all())
 
         try:
-            response = await self.links.send(region, attempt, needs_tls=may_have_tls(request))
+            with ExitStack() as slot:
+                slot.enter_context(self.links.slots.reserve(region))
+                response = await self.links.send(region, attempt, needs_tls=may_have_tls(request))
         except (aiohttp.ClientError, TimeoutError, ValueError) as error:
             if isinstance(error.__cause__, ClientDisconnected):
                 raise ClientDisconnected from None

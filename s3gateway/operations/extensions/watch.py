@@ -27,13 +27,14 @@ from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.operations.visible_objects import VisibleObjects
+from s3gateway.regions.relay import RemoteResponse
 from s3gateway.routing.table import OPERATIONS
 
 MAX_BUCKETS: Final = 1_000
 """The largest number of buckets that a tenant may have for a watch on all of them."""
 _KEEP_ALIVE: Final = b" "
 """The keep-alive message. Clients read lines and ignore leading spaces."""
-_LISTEN_OPERATION: Final = next(row for row in OPERATIONS if row.name == "ListenNotification")
+LISTEN_OPERATION: Final = next(row for row in OPERATIONS if row.name == "ListenNotification")
 
 
 async def listen_notification(call: Call) -> Response:
@@ -51,6 +52,19 @@ async def listen_notification(call: Call) -> Response:
 async def listen_all_buckets(call: Call) -> Response:
     """Stream the events of all buckets of the caller's tenant in this region that the caller may watch."""
     return await _respond(call, _stream_all_buckets(call, _watches(call)), "application/json")
+
+
+def count_forwarded_watch(call: Call, bucket: BucketRecord, response: Response) -> None:
+    """Count a watch that another region has accepted among the watches, and no longer as a request. Raises SlowDown."""
+    watches, body = call.services.watches, response.body
+    if watches is None or not isinstance(body, RemoteResponse):
+        return
+    try:
+        body.exchange_slot(watches.reserve_slot(bucket))
+    except TooManyWatches as error:
+        body.close()
+        raise S3Error("SlowDown", str(error)) from error
+    call.flight.set_aside()
 
 
 def _watches(call: Call) -> WatchManager:
@@ -199,7 +213,7 @@ async def _reauthorize(call: Call, bucket: BucketRecord | None) -> Call | None:
             if not token and (context.principal.credential_id, context.principal.secret_version) != signer:
                 return None
         if bucket is not None:
-            context.operation, context.bucket_name = _LISTEN_OPERATION, bucket.name
+            context.operation, context.bucket_name = LISTEN_OPERATION, bucket.name
             context.bucket = await new_call.find_bucket(bucket.name)
             if context.bucket.id != bucket.id:
                 return None

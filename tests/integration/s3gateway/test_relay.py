@@ -16,6 +16,7 @@ import pytest
 from aiohttp import web
 
 from dataplane.telemetry.traffic import TrafficCounter
+from dataplane.watch.watches import WatchManager
 from s3gateway.app import S3Gateway
 from s3gateway.http.client_address import ClientOrigin
 from s3gateway.http.request import S3Request
@@ -25,14 +26,17 @@ from s3gateway.regions.receiver import RegionReceiver
 from s3gateway.regions.relay import RegionRelay
 from s3gateway.regions.relay_header import RelayKeys
 from s3gateway.settings import GatewaySettings
-from tests.support.gateway import Fixture, gateway_over
+from tests.support.doubles.memory_journal import MemoryJournal
+from tests.support.gateway import Fixture, gateway_over, unsigned
 from tests.support.ports import free_ports
-from tests.support.requests.asgi_client import exchange
+from tests.support.requests.asgi_client import Exchange, Reply, exchange
 from tests.support.requests.signing import signed
 from tests.support.tls import Authority
+from tests.support.waiting import until
 
 KEYS = RegionKeys("primary", {"primary": bytes(32)})
 REGION = "eu-central-1"
+TENANT_WATCHES = 10
 
 
 @asynccontextmanager
@@ -43,7 +47,9 @@ async def gateway_to(
     settings = GatewaySettings(region_endpoints={REGION: [f"{scheme}://127.0.0.1:{port}" for port in ports]}, **others)
     receiver = RegionReceiver(settings, KEYS, RelayKeys.of(), AsyncMock())
     async with aclosing(RegionRelay(settings, KEYS)) as relay:
-        yield gateway_over(Fixture().directory, None, settings, relay=relay, receiver=receiver, traffic=traffic)
+        directory, watches = Fixture().directory, WatchManager(MemoryJournal(), "secret", limit=2 * TENANT_WATCHES)
+        directory.add_bucket("of-other", tenant_id=2, tenant_name="other", region=REGION)
+        yield gateway_over(directory, None, settings, relay=relay, receiver=receiver, traffic=traffic, watches=watches)
 
 
 async def refusal(gateway: S3Gateway, request: S3Request | None = None, status: int = 503) -> str:
@@ -81,16 +87,41 @@ async def far_node(
         if request.path == "/_anvil/certificate":
             return web.Response(body=b"forged proof")
         heard.append(await request.read())
+        if request.path.endswith("/endless") or "events" in request.query:
+            await (response := web.StreamResponse()).prepare(request)
+            await response.write(b" ")
+            await asyncio.Event().wait()
         return web.Response(headers=headers, status=status)
 
     application = web.Application()
     application.router.add_route("*", "/{path:.*}", answer)
-    runner = web.AppRunner(application)
+    runner = web.AppRunner(application, handler_cancellation=True)
     await runner.setup()
     listening = socket.create_server(("127.0.0.1", 0))
     await web.SockSite(runner, listening, ssl_context=tls).start()
-    yield listening.getsockname()[1]
-    await runner.cleanup()
+    try:
+        yield listening.getsockname()[1]
+    finally:
+        await runner.cleanup()
+
+
+@asynccontextmanager
+async def kept_open(gateway: S3Gateway, request: S3Request, count: int) -> AsyncIterator[list[int]]:
+    """Send a request `count` times and yield the statuses, while the responses continue."""
+    replies: list[Reply] = []
+    tasks = []
+    try:
+        for _ in range(count):
+            one = Exchange(request)
+            replies.append(one.reply)
+            tasks.append(asyncio.create_task(gateway(one.scope, one.receive, one.send)))
+            if len(tasks) % 50 == 0 or count < 50:  # More would overflow the server's backlog.
+                await until(lambda: all(reply.status for reply in replies), "the responses to begin", 10)
+        yield [reply.status for reply in replies]
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
 
 
 async def test_the_relay_fails_over_from_a_node_that_drops_packets(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -193,3 +224,29 @@ async def test_a_request_is_counted_only_by_the_region_that_answers_it() -> None
 async def test_a_region_that_requires_tls_refuses_plain_requests_to_another() -> None:
     async with gateway_to(requires_tls=True) as gateway:
         assert "requires TLS" in await refusal(gateway, forwarded(), 400)
+
+
+async def test_slow_downloads_do_not_make_other_requests_wait() -> None:
+    async with (
+        far_node({}, []) as port,
+        gateway_to(port) as gateway,
+        kept_open(gateway, unsigned("GET", "/of-other/endless"), 300),
+    ):
+        assert (await exchange(gateway, signed("GET", "/abroad/k"))).status == 200
+
+
+async def test_one_tenant_cannot_take_all_slots_of_a_region() -> None:
+    async with far_node({}, []) as port, gateway_to(port, max_parallel_requests=32) as gateway:
+        for _ in range(2):  # The second round shows that the slots are returned.
+            async with kept_open(gateway, unsigned("GET", "/of-other/endless"), 20) as statuses:
+                assert statuses == [200] * 14 + [503] * 6
+                assert (await exchange(gateway, signed("GET", "/abroad/k"))).status == 200
+                assert (await exchange(gateway, unsigned("GET", "/abroad/k"))).status == 200
+
+
+async def test_forwarded_watches_count_as_watches_and_not_as_requests() -> None:
+    async with far_node({}, []) as port, gateway_to(port, max_parallel_requests=4) as gateway:
+        for _ in range(2):
+            async with kept_open(gateway, signed("GET", "/abroad?events=s3%3A%2A"), TENANT_WATCHES + 3) as statuses:
+                assert statuses == [200] * TENANT_WATCHES + [503] * 3
+                assert (await exchange(gateway, signed("GET", "/abroad/k"))).status == 200

@@ -9,16 +9,22 @@ import asyncio
 import ssl
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager, AsyncExitStack
 from functools import cache
 from pathlib import Path
 from typing import Final
 
 from anvil_http.grpc.bridge import ProxiedCall
-from anvil_http.grpc.region_channels import Channel, RegionChannels, Trust
+from anvil_http.grpc.region_channels import Channel, PooledChannel, RegionChannels, Trust
 from anvil_http.http2 import grpc_wire
 from anvil_http.http2.streams import Http2Stream
 from anvil_site.tls.certificate import certificate_names
+from dataplane.errors import DomainError, WrongRegion
 from dataplane.net.trust_store import system_bundle
+from dataplane.ports import Directory
+from dataplane.watch.errors import TooManyWatches
+from dataplane.watch.watches import WatchManager
+from s3gateway.authorization.bucket_lookup import look_up_bucket
 from s3gateway.http.client_address import FORWARDED, ClientOrigin, may_have_tls
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request, join_headers
@@ -35,10 +41,19 @@ _FAILED_PRECONDITION: Final = 9
 class NativeForwarding:
     """A worker's `anvil_http.grpc.bridge.OtherRegions`."""
 
-    def __init__(self, receiver: RegionReceiver, relay: RegionRelay | None, channels: RegionChannels) -> None:
+    def __init__(
+        self,
+        receiver: RegionReceiver,
+        relay: RegionRelay | None,
+        channels: RegionChannels,
+        directory: Directory,
+        watches: WatchManager,
+    ) -> None:
         self._receiver = receiver
         self._relay = relay
         self._channels = channels
+        self._directory = directory
+        self._watches = watches
 
     def reaches(self, region: str) -> bool:
         return self._relay is not None and region not in self._receiver.settings.outdated_regions
@@ -70,32 +85,45 @@ class NativeForwarding:
         return grpc_wire.call_metadata(headers, client.address or peer, scheme, client.tls_version)
 
     async def forward(
-        self, stream: Http2Stream, region: str, start: Callable[[Channel, grpc_wire.Metadata], ProxiedCall]
+        self,
+        stream: Http2Stream,
+        elsewhere: WrongRegion,
+        start: Callable[[Channel, grpc_wire.Metadata], ProxiedCall],
+        *,
+        is_watch: bool,
     ) -> None:
-        relay, request = self._relay, _request_of(stream)
+        relay, request, region = self._relay, _request_of(stream), elsewhere.region
         assert relay is not None, "`reaches` has been asked"
         if RELAY_HEADER in request.headers:
             message = "The regions do not agree yet on where the bucket is. Please try again."
             raise grpc_wire.GrpcStatusError(grpc_wire.UNAVAILABLE, message)
         needs_tls, agent = may_have_tls(request), request.headers.get(b"user-agent", b"").decode("latin-1")
-        try:
-            link = await relay.links.send(region, self._connect, needs_tls=needs_tls)
-        except S3Error as error:
-            raise grpc_wire.GrpcStatusError(grpc_wire.UNAVAILABLE, error.message) from None
-        claim = (request.client_host, "https" if needs_tls else "http", relay.origin(request), agent)
-        headers = [each for each in stream.head.all_headers if each[0] not in _NOT_PASSED_ON]
-        headers.append((RELAY_HEADER, self._receiver.keys.seal(claim, _subject(request), time.time())))
-        silence = grpc_wire.GrpcStatusError(grpc_wire.UNAVAILABLE, unreachable(region, SILENT).message)
-        async with self._channels.using(link.url) as channel:
-            call = start(channel, grpc_wire.decode_metadata(headers))
+        async with AsyncExitStack() as held:
+            try:
+                held.enter_context(await self._watch_slot(elsewhere) if is_watch else relay.links.slots.reserve(region))
+                link, pooled = await relay.links.send(region, self._connect, needs_tls=needs_tls)
+            except TooManyWatches as error:
+                raise grpc_wire.GrpcStatusError(grpc_wire.RESOURCE_EXHAUSTED, str(error)) from None
+            except (S3Error, DomainError) as error:
+                message = error.message if isinstance(error, S3Error) else str(error)
+                raise grpc_wire.GrpcStatusError(grpc_wire.UNAVAILABLE, message) from None
+            held.push_async_callback(self._channels.release, pooled)
+            claim = (request.client_host, "https" if needs_tls else "http", relay.origin(request), agent)
+            headers = [each for each in stream.head.all_headers if each[0] not in _NOT_PASSED_ON]
+            headers.append((RELAY_HEADER, self._receiver.keys.seal(claim, _subject(request), time.time())))
+            silence = grpc_wire.GrpcStatusError(grpc_wire.UNAVAILABLE, unreachable(region, SILENT).message)
+            call = start(pooled.channel, grpc_wire.decode_metadata(headers))
             call.on_reply = link.heard
             with link.watched(lambda: call.refuse(silence)):
                 await call.run()
 
-    async def _connect(self, link: RegionLink) -> RegionLink:
-        """Return the link once its channel is connected. Raises `NotSentError`."""
-        if self._channels.is_connected(link.url):
-            return link
+    async def _watch_slot(self, elsewhere: WrongRegion) -> AbstractContextManager[None]:
+        return self._watches.reserve_slot(await look_up_bucket(self._directory, elsewhere.bucket))
+
+    async def _connect(self, link: RegionLink) -> tuple[RegionLink, PooledChannel]:
+        """Return the link and a connected channel, which the caller must release. Raises `NotSentError`."""
+        if (pooled := self._channels.take(link.url)) is not None:
+            return link, pooled
         certificate, trust = await link.verify(), None
         if certificate is not None:
             name = next(iter(certificate_names(pem := ssl.DER_cert_to_PEM_cert(certificate))), "")
@@ -103,10 +131,9 @@ class NativeForwarding:
         elif link.url.startswith("https:"):
             trust = Trust(await asyncio.to_thread(_authorities))
         try:
-            await self._channels.connect(link.url, trust, CONNECT_SECONDS)
+            return link, await self._channels.connect(link.url, trust, CONNECT_SECONDS)
         except TimeoutError:
             raise NotSentError("it accepts no gRPC connection; a load balancer there must pass HTTP/2 on") from None
-        return link
 
 
 @cache

@@ -1,0 +1,117 @@
+"""Native calls between regions whose nodes all run in the test's event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, aclosing
+from pathlib import Path
+from typing import Any
+
+import grpc
+import pytest
+
+from anvil_http.grpc.region_channels import RegionChannels
+from anvil_http.grpc.server import start_grpc
+from anvil_http.limits import ListenerLimits
+from anvil_http.multiplexer import mux_protocol
+from anvil_http.tls.handshakes import TlsSettings
+from anvil_site.node.features.access.native_forwarding import NativeForwarding
+from anvil_site.node.processes.http_servers import HttpServers
+from anvil_site.tls.certificate import load_certificate
+from anvil_site.tls.directory import read_key_pair
+from dataplane.native.authentication import CallAuthenticator
+from dataplane.native.interceptors import native_interceptors
+from dataplane.native.services import native_services
+from dataplane.native.v1.buckets_pb2 import GetBucketRequest
+from dataplane.native.v1.watch_pb2 import WatchRequest
+from dataplane.runtime.clock import SYSTEM_CLOCK
+from dataplane.watch.watches import WatchManager
+from s3gateway.regions.forwarded_requests import RegionKeys
+from s3gateway.regions.receiver import RegionReceiver
+from s3gateway.regions.relay import RegionRelay
+from s3gateway.regions.relay_header import RelayKeys
+from s3gateway.settings import GatewaySettings
+from tests.support.gateway import gateway_over
+from tests.support.native_api import SECRET, Client, NativeApi
+from tests.support.tls import Authority
+
+KEYS = RegionKeys("primary", {"primary": bytes(32)})
+LIMITS = ListenerLimits(max_streams=16)
+
+
+class Regions:
+    """Regions with one node each. The region `name` has the bucket `in-name`."""
+
+    def __init__(self, folder: Path, stack: AsyncExitStack) -> None:
+        self.api, self._folder, self._stack = NativeApi(), folder, stack
+        self._urls: dict[str, list[str]] = {}
+        self._authority = Authority(folder)
+        self._authority.issue(folder)
+
+    async def start(self, region: str, scheme: str = "http", watch_limit: int = 100, **options: Any) -> None:
+        api, stack, certificate = self.api, self._stack, load_certificate(read_key_pair(self._folder))
+        api.directory.add_bucket(f"in-{region}", region=region)
+        listening = socket.create_server(("127.0.0.1", 0))
+        self._urls[region] = [f"{scheme}://127.0.0.1:{listening.getsockname()[1]}"]
+        settings = GatewaySettings(region=region, region_endpoints=self._urls, **options)
+        callers = CallAuthenticator(api.directory, SECRET, SYSTEM_CLOCK)
+        receiver = RegionReceiver(settings, KEYS, RelayKeys.of(), callers.holder, lambda: certificate.pair.chain)
+        relay = await stack.enter_async_context(aclosing(RegionRelay(settings, KEYS)))
+        gateway = gateway_over(api.directory, api.objects, settings, relay=relay, receiver=receiver)
+        watches = WatchManager(api.journal, SECRET, limit=watch_limit)
+        services = native_services(
+            api.directory,
+            SECRET,
+            SYSTEM_CLOCK,
+            authorizer=gateway.authorizer,
+            objects=api.objects,
+            watches=watches,
+            leases=api.leases,
+        )
+        server = await start_grpc(self._folder / region, services, native_interceptors())
+        stack.push_async_callback(server.stop)
+        channels = await stack.enter_async_context(aclosing(RegionChannels(LIMITS)))
+        server.bridge.regions = NativeForwarding(receiver, relay, channels, api.directory, watches)
+        servers, tls = HttpServers(drain_seconds=1), TlsSettings(lambda: certificate.context, LIMITS)
+        servers.add(gateway, listening.detach(), protocol=mux_protocol(LIMITS, server.bridge), tls=tls)
+        serving = asyncio.create_task(servers.serve())
+        stack.push_async_callback(asyncio.wait, [serving])
+        stack.push_async_callback(servers.drain)
+        stack.callback(watches.close)
+        await servers.started()
+
+    async def client(self, region: str, app: str = "OWNER", *metadata: tuple[str, str], tls: bool = False) -> Client:
+        """Return a client with a connection of its own."""
+        address = self._urls[region][0].partition("://")[2]
+        options = [("grpc.enable_http_proxy", 0), ("grpc.use_local_subchannel_pool", 1)]
+        channel = (
+            grpc.aio.secure_channel(address, grpc.ssl_channel_credentials(self._authority.file.read_bytes()), options)
+            if tls
+            else grpc.aio.insecure_channel(address, options)
+        )
+        client: Any = Client(await self._stack.enter_async_context(channel), f"{app}:secret")
+        client.metadata += metadata
+        return client  # type: ignore[no-any-return]
+
+
+@pytest.fixture
+async def regions(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Regions]:
+    async with AsyncExitStack() as stack:
+        yield Regions(tmp_path_factory.mktemp("regions"), stack)
+
+
+async def test_watches_neither_hold_up_other_calls_nor_exceed_their_tenants_share(regions: Regions) -> None:
+    await regions.start("far")
+    await regions.start("near", watch_limit=40, max_parallel_requests=4)
+    async with asyncio.timeout(10):
+        watches = []
+        for _ in range(20):
+            watches.append((await regions.client("near")).Watch(WatchRequest(bucket="in-far")))
+            assert (await watches[-1].read()).token
+        client = await regions.client("near")
+        with pytest.raises(grpc.aio.AioRpcError, match=r"RESOURCE_EXHAUSTED(?s:.*)has 20 watches open"):
+            await client.Watch(WatchRequest(bucket="in-far")).read()
+        for _ in range(3):
+            assert (await client.GetBucket(GetBucketRequest(name="in-far"))).region == "far"
