@@ -88,6 +88,11 @@ class WrappedRequest(NamedTuple):
     method: str
     target: bytes
     headers: dict[bytes, bytes]
+    reads_source: bool = False
+
+    @property
+    def is_repeatable(self) -> bool:
+        return self.reads_source or self.method in ("GET", "HEAD")
 
 
 def wrap(
@@ -108,7 +113,7 @@ def wrap(
     # The method is enclosed because a cache may turn HEAD into GET.
     claim = (request.method, request.client_host, request.scheme, origin, routing, enclosed)
     sent[RELAY_HEADER] = keys.seal(claim, _subject(request.raw_path, request.raw_query, sent), now_seconds)
-    return WrappedRequest(request.method, with_query(path, request), sent)
+    return WrappedRequest(request.method, with_query(path, request), sent, routing.reads_source)
 
 
 def with_query(path: bytes, request: S3Request) -> bytes:

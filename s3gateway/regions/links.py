@@ -21,6 +21,7 @@ from dataplane.net.resolver import CachingResolver
 from dataplane.net.sessions import create_session, describe_failure, read_body
 from s3gateway.http.errors import S3Error
 from s3gateway.regions.certificate_proof import MAX_PROOF_BYTES, PROOF_PATH, ProvenCertificates, proven_certificate
+from s3gateway.regions.connections import CheckingConnector, send_once
 from s3gateway.regions.forwarded_requests import RegionKeys, WrappedRequest
 from s3gateway.regions.relay_header import RELAY_HEADER
 from s3gateway.regions.slots import RegionSlots
@@ -145,6 +146,7 @@ class RegionLink:
                     data=body,
                     allow_redirects=False,
                     ssl=self.certificates if by_proof else True,
+                    middlewares=() if request.is_repeatable else (send_once,),
                 )
             except _UNTRUSTED:
                 if not by_proof:
@@ -209,7 +211,7 @@ class RegionLinks:
         self._links: dict[str, RegionLink] = {}
         self._resolver = CachingResolver()
         self._session = create_session(
-            aiohttp.TCPConnector(limit=0, resolver=self._resolver),
+            CheckingConnector(limit=0, resolver=self._resolver),
             connect_seconds=CONNECT_SECONDS,
             read_bufsize=PIECE_BYTES,
             max_headers=MAX_HEADERS,

@@ -60,7 +60,7 @@ async def refusal(gateway: S3Gateway, request: S3Request | None = None, status: 
 
 def forwarded(keys: RegionKeys = KEYS, age_seconds: float = 0) -> S3Request:
     origin = ClientOrigin("203.0.113.7", False)
-    method, target, headers = wrap(keys, signed("GET", "/abroad/k"), origin, Routing(), time.time() - age_seconds)
+    method, target, headers, *_ = wrap(keys, signed("GET", "/abroad/k"), origin, Routing(), time.time() - age_seconds)
     return S3Request(method, target, b"", headers)
 
 
@@ -87,6 +87,8 @@ async def far_node(
         if request.path == "/_anvil/certificate":
             return web.Response(body=b"forged proof")
         heard.append(await request.read())
+        if request.path.endswith("/unanswered") and request.transport is not None:
+            request.transport.abort()
         if request.path.endswith("/endless") or "events" in request.query:
             await (response := web.StreamResponse()).prepare(request)
             await response.write(b" ")
@@ -250,3 +252,34 @@ async def test_forwarded_watches_count_as_watches_and_not_as_requests() -> None:
             async with kept_open(gateway, signed("GET", "/abroad?events=s3%3A%2A"), TENANT_WATCHES + 3) as statuses:
                 assert statuses == [200] * TENANT_WATCHES + [503] * 3
                 assert (await exchange(gateway, signed("GET", "/abroad/k"))).status == 200
+
+
+@pytest.mark.parametrize(
+    ("method", "headers", "attempts"),
+    [("DELETE", {}, 1), ("PUT", {"x-amz-copy-source": "abroad/k", "if-none-match": "*"}, 1), ("GET", {}, 2)],
+)
+async def test_only_a_read_is_repeated_after_a_lost_connection(
+    method: str, headers: dict[str, str], attempts: int
+) -> None:
+    heard: list[bytes] = []
+    async with far_node({}, heard) as first, far_node({}, heard) as second, gateway_to(first, second) as gateway:
+        assert "the connection failed" in await refusal(gateway, signed(method, "/abroad/unanswered", b"", headers))
+    assert len(heard) == attempts
+
+
+async def test_a_write_does_not_use_an_idle_connection_that_has_just_been_closed() -> None:
+    loop = asyncio.get_running_loop()
+    with socket.create_server(("127.0.0.1", 0)) as listening:
+        listening.setblocking(False)
+        async with gateway_to(listening.getsockname()[1]) as gateway, asyncio.timeout(10):
+
+            async def answer() -> socket.socket:
+                connection, _ = await loop.sock_accept(listening)
+                await loop.sock_recv(connection, 1 << 16)
+                await loop.sock_sendall(connection, b"HTTP/1.1 204 No Content\r\n\r\n")
+                return connection
+
+            for _ in range(3):
+                answering = asyncio.create_task(answer())
+                assert (await exchange(gateway, signed("DELETE", "/abroad/k"))).status == 204
+                (await answering).close()
