@@ -53,6 +53,7 @@ class _CallMetadata(NamedTuple):
     scheme: str
     headers: Mapping[bytes, bytes]
     tls_version: str
+    needs_tls: bool
 
 
 def _unknown_values(_caller: NativeCaller) -> ConditionLookup:
@@ -95,6 +96,7 @@ class CallAuthenticator:
             request_id.get(),
             parsed.tls_version,
             (parsed.bearer, parsed.session_token),
+            parsed.needs_tls,
         )
 
     async def principal(self, context: Any) -> Principal:
@@ -214,4 +216,5 @@ def _parse_metadata(metadata: Iterable[tuple[str, str | bytes]]) -> _CallMetadat
         parsed.get(client.SCHEME, "http"),
         headers,
         parsed.get(client.TLS_VERSION, ""),
+        client.NEEDS_TLS in parsed,
     )

@@ -49,6 +49,8 @@ class NativeCaller(NamedTuple):
     tls_version: str = ""
     credentials: tuple[str, ...] = ()
     """The bearer and the session token, with which another region authenticates the reader of a copy's source."""
+    needs_tls: bool = False
+    """Whether another region had to forward the call with TLS, so that a copy's source must travel with it too."""
 
 
 class AccessRequest(NamedTuple):

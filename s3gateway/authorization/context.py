@@ -52,6 +52,8 @@ class RequestContext:
     """The authenticated caller, or None for an anonymous request."""
     native_credentials: tuple[str, ...] = field(default=(), repr=False)
     """The credentials of a native call, which has no S3 signature."""
+    needs_tls: bool = False
+    """Whether requests to other regions need TLS, even if `request` shows no sign of it."""
     bucket: BucketRecord | None = None
     payload: PayloadAuthentication = UNSIGNED
     deleted: Sequence[tuple[str, str | None]] = ()

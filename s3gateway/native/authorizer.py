@@ -146,7 +146,7 @@ class NativeAuthorizer:
         context = RequestContext(
             caller.request_id, request, operation, wanted.bucket, wanted.key, principal=caller.principal
         )
-        context.native_credentials = caller.credentials
+        context.native_credentials, context.needs_tls = caller.credentials, caller.needs_tls
         return Call(context, self._services, no_body(), flight)
 
 

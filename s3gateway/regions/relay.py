@@ -157,7 +157,7 @@ class RegionRelay:
         try:
             with ExitStack() as slot:
                 slot.enter_context(self.links.slots.reserve(region))
-                response = await self.links.send(region, attempt, needs_tls=may_have_tls(request))
+                response = await self.links.send(region, attempt, needs_tls=context.needs_tls or may_have_tls(request))
         except (aiohttp.ClientError, TimeoutError, ValueError) as error:
             if isinstance(error.__cause__, ClientDisconnected):
                 raise ClientDisconnected from None

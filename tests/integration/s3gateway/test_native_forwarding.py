@@ -6,6 +6,7 @@ import asyncio
 import socket
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, aclosing
+from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
@@ -21,11 +22,14 @@ from anvil_site.node.features.access.native_forwarding import NativeForwarding
 from anvil_site.node.processes.http_servers import HttpServers
 from anvil_site.tls.certificate import load_certificate
 from anvil_site.tls.directory import read_key_pair
+from dataplane.contracts.objects import ObjectAttributes
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.interceptors import native_interceptors
 from dataplane.native.services import native_services
 from dataplane.native.v1.buckets_pb2 import GetBucketRequest
+from dataplane.native.v1.objects_pb2 import CopyObjectRequest
 from dataplane.native.v1.watch_pb2 import WatchRequest
+from dataplane.objects.bytes_body import BytesBody
 from dataplane.runtime.clock import SYSTEM_CLOCK
 from dataplane.watch.watches import WatchManager
 from s3gateway.regions.forwarded_requests import RegionKeys
@@ -115,3 +119,34 @@ async def test_watches_neither_hold_up_other_calls_nor_exceed_their_tenants_shar
             await client.Watch(WatchRequest(bucket="in-far")).read()
         for _ in range(3):
             assert (await client.GetBucket(GetBucketRequest(name="in-far"))).region == "far"
+
+
+@pytest.mark.parametrize("claim", [("x-forwarded-proto", "https"), ("forwarded", "proto=https")])
+async def test_a_client_cannot_claim_the_tls_that_a_region_requires(regions: Regions, claim: tuple[str, str]) -> None:
+    await regions.start("far", "https", requires_tls=True)
+    await regions.start("near")
+    request = GetBucketRequest(name="in-far")
+    with pytest.raises(grpc.aio.AioRpcError, match="requires TLS"):
+        await (await regions.client("near", "OWNER", claim)).GetBucket(request)
+    assert (await (await regions.client("near", tls=True)).GetBucket(request)).region == "far"
+
+
+async def test_a_trusted_proxy_provides_the_tls_that_a_region_requires(regions: Regions) -> None:
+    await regions.start("far", "https", requires_tls=True)
+    await regions.start("near", trusted_proxies=[ip_network("127.0.0.1")])
+    client = await regions.client("near", "OWNER", ("x-forwarded-proto", "https"))
+    assert (await client.GetBucket(GetBucketRequest(name="in-far"))).region == "far"
+
+
+@pytest.mark.parametrize("claim", [("x-forwarded-proto", "https"), ("forwarded", "proto=https")])
+@pytest.mark.parametrize("proxy", ["127.0.0.1", "127.0.0.2"])
+async def test_a_copy_keeps_tls_on_the_way_to_its_source(regions: Regions, claim: tuple[str, str], proxy: str) -> None:
+    await regions.start("source")
+    await regions.start("far", "https")
+    await regions.start("near", trusted_proxies=[ip_network(proxy)])
+    api = regions.api
+    await api.objects.put(api.directory.buckets["in-source"], "k", BytesBody(b"data"), ObjectAttributes(owner="acme"))
+    request = CopyObjectRequest(source_bucket="in-source", source_key="k", bucket="in-far", key="k")
+    await (await regions.client("near")).CopyObject(request)
+    with pytest.raises(grpc.aio.AioRpcError, match="'source' has no HTTPS address"):
+        await (await regions.client("near", "OWNER", claim)).CopyObject(request)

@@ -20,6 +20,7 @@ from anvil_http.http2 import grpc_wire
 from anvil_http.http2.streams import Http2Stream
 from anvil_site.tls.certificate import certificate_names
 from dataplane.errors import DomainError, WrongRegion
+from dataplane.native.client_metadata import NEEDS_TLS
 from dataplane.net.trust_store import system_bundle
 from dataplane.ports import Directory
 from dataplane.watch.errors import TooManyWatches
@@ -63,7 +64,7 @@ class NativeForwarding:
             return None
         request = _request_of(stream)
         try:
-            peer, scheme, origin, agent = self._receiver.keys.open(
+            peer, scheme, origin, agent, needs_tls = self._receiver.keys.open(
                 request.headers[RELAY_HEADER], _subject(request), time.time()
             )
             request.adopt_origin(client := ClientOrigin(*origin), scheme)
@@ -82,7 +83,8 @@ class NativeForwarding:
             ]
         else:
             scheme = "https" if client.secure else "http"
-        return grpc_wire.call_metadata(headers, client.address or peer, scheme, client.tls_version)
+        metadata = grpc_wire.call_metadata(headers, client.address or peer, scheme, client.tls_version)
+        return [*metadata, (NEEDS_TLS, "true")] if needs_tls else metadata
 
     async def forward(
         self,
@@ -108,7 +110,7 @@ class NativeForwarding:
                 message = error.message if isinstance(error, S3Error) else str(error)
                 raise grpc_wire.GrpcStatusError(grpc_wire.UNAVAILABLE, message) from None
             held.push_async_callback(self._channels.release, pooled)
-            claim = (request.client_host, "https" if needs_tls else "http", relay.origin(request), agent)
+            claim = (request.client_host, request.scheme, relay.origin(request), agent, needs_tls)
             headers = [each for each in stream.head.all_headers if each[0] not in _NOT_PASSED_ON]
             headers.append((RELAY_HEADER, self._receiver.keys.seal(claim, _subject(request), time.time())))
             silence = grpc_wire.GrpcStatusError(grpc_wire.UNAVAILABLE, unreachable(region, SILENT).message)
