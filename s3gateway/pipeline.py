@@ -44,6 +44,7 @@ from s3gateway.http.stream import RequestStream
 from s3gateway.iam.adapter import AccountAdapter
 from s3gateway.iam.calls import service_of
 from s3gateway.minio_admin.adapter import MINIO_PREFIX, MinioAdminAdapter
+from s3gateway.operations.buckets import route_new_bucket
 from s3gateway.operations.call import Call
 from s3gateway.operations.extensions.watch import LISTEN_OPERATION, count_forwarded_watch
 from s3gateway.operations.handlers import Handler, load_handlers
@@ -181,6 +182,8 @@ class Pipeline:
             return await send_copy_source(call)
         if operation.needs_bucket:
             await self._find_bucket(call, operation)
+        elif operation.name == "CreateBucket":
+            await route_new_bucket(call)
         is_costly = operation.name in COSTLY_OPERATIONS
         await flight.schedule(request_kind(operation.name, context.bucket_name, request), is_costly=is_costly)
         serving = self._serve(call, operation)

@@ -68,6 +68,8 @@ class AccessRequest(NamedTuple):
     """The S3 headers with lowercase names, such as those that describe a new object and `x-amz-copy-source`."""
     logged_as: str = ""
     """The operation name that `check` and `watch` write to the bucket's access log. If empty, nothing is logged."""
+    region: str = ""
+    """The region of a new bucket. `admit` raises `WrongRegion` for another one, which must authorize the call."""
 
 
 class WatchScope(NamedTuple):
@@ -97,7 +99,7 @@ class AuthorizedCall(Protocol):
     async def create_bucket(self, region: str) -> BucketRecord:
         """Create the requested bucket. An empty `region` means the local region.
 
-        Raises `WrongRegion`, `BucketAlreadyExists`, `BucketAlreadyOwnedByYou` or `TooManyBuckets`.
+        Raises `InvalidArgument`, `BucketAlreadyExists`, `BucketAlreadyOwnedByYou` or `TooManyBuckets`.
         """
         ...
 

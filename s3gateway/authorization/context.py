@@ -56,6 +56,8 @@ class RequestContext:
     """Whether requests to other regions need TLS, even if `request` shows no sign of it."""
     bucket: BucketRecord | None = None
     payload: PayloadAuthentication = UNSIGNED
+    document: bytes | None = None
+    """The body of CreateBucket, if it has been read to find the bucket's region."""
     deleted: Sequence[tuple[str, str | None]] = ()
     """The keys and versions that the request removed, other than the one in the URL, for the access log."""
     copied: CopiedObject | None = None

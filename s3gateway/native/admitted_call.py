@@ -13,7 +13,7 @@ from dataplane.contracts.connection import FlowControl
 from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectAttributes, ObjectVersion, UploadRecord
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.seals import ObjectSeal
-from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError, InvalidArgument, NoSuchUpload, WrongRegion
+from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError, InvalidArgument, NoSuchUpload
 from dataplane.native.authorizer import PlannedCopy
 from dataplane.objects.download import Download
 from dataplane.personaldb.shared_group import SharedGroup
@@ -71,8 +71,6 @@ class AdmittedCall:
         call = self._call
         principal, settings, name = call.context.principal, call.settings, call.context.bucket_name
         assert principal is not None, "native calls have a caller"
-        if region in settings.region_endpoints and region != settings.region:
-            raise WrongRegion(name, region, next(iter(settings.region_endpoints[region]), ""))
         if region not in ("", settings.region, *settings.former_regions):
             raise InvalidArgument("region", region, f"this node makes buckets in {settings.region!r}")
         with translate_errors(call):

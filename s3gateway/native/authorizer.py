@@ -17,7 +17,7 @@ from urllib.parse import urlencode
 from anvil.s3.request_signing import encoded_path
 from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.errors import DomainError, InvalidArgument, Overloaded
+from dataplane.errors import DomainError, InvalidArgument, Overloaded, WrongRegion
 from dataplane.native.authorizer import AccessRequest, NativeCaller, WatchScope
 from dataplane.runtime.fairness.loop_turns import end_step
 from dataplane.telemetry import metrics
@@ -150,6 +150,12 @@ class NativeAuthorizer:
         return Call(context, self._services, no_body(), flight)
 
 
+def _require_own_region(call: Call, region: str) -> None:
+    endpoints = call.settings.region_endpoints
+    if region in endpoints and region != call.settings.region:
+        raise WrongRegion(call.context.bucket_name, region, next(iter(endpoints[region]), ""))
+
+
 class _Admission:
     """The context manager that admits and logs one call.
 
@@ -180,6 +186,8 @@ class _Admission:
                 kind = request_kind(wanted.operation, wanted.bucket, call.request)
                 await flight.schedule(kind, is_costly=wanted.operation in COSTLY_OPERATIONS)
                 await end_step()
+                if wanted.region:
+                    _require_own_region(call, wanted.region)
                 await authorizer.allow(call)
             except Exception as error:
                 raise_domain_error(call, error)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
+from contextlib import suppress
 from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
@@ -103,7 +105,7 @@ async def create_bucket(call: Call) -> Response:
     if namespace is not None and namespace != "global":
         raise not_implemented(f"x-amz-bucket-namespace: {namespace}")
     document = await _configuration(call)
-    constraint, tags = parse_new_bucket(parse_request(document)) if document.strip() else ("", {})
+    constraint, tags = _parse_configuration(document)
     _check_region(call, constraint, document)
     lock = (call.request.header(b"x-amz-bucket-object-lock-enabled") or "false").lower()
     if lock not in ("true", "false"):
@@ -131,7 +133,22 @@ async def create_bucket(call: Call) -> Response:
     return Response(200, [(b"location", b"/" + name.encode())])
 
 
+async def route_new_bucket(call: Call) -> None:
+    """Raise `RemoteRegionError` if CreateBucket names another region, which must then be the one to authorize it."""
+    if call.services.relay is None or not call.settings.region_endpoints or call.context.principal is None:
+        return
+    document = call.context.document = await _configuration(call)
+    with suppress(S3Error):  # The handler raises it again, for a caller that is authorized.
+        _check_region(call, _parse_configuration(document)[0], document)
+
+
+def _parse_configuration(document: bytes) -> tuple[str, Mapping[str, str]]:
+    return parse_new_bucket(parse_request(document)) if document.strip() else ("", {})
+
+
 async def _configuration(call: Call) -> bytes:
+    if call.context.document is not None:
+        return call.context.document
     body = call.body
     if body.length == 0 or (body.length is None and b"transfer-encoding" not in call.request.headers):
         return b""

@@ -22,7 +22,8 @@ class BucketServicer(buckets_pb2_grpc.BucketServiceServicer):
 
     async def CreateBucket(self, request: messages.CreateBucketRequest, context: Any) -> messages.Bucket:
         caller = await self._callers.caller(context)
-        async with self._authorizer.admit(AccessRequest(caller, "CreateBucket", request.name)) as admitted:
+        access = AccessRequest(caller, "CreateBucket", request.name, region=request.region)
+        async with self._authorizer.admit(access) as admitted:
             bucket = await admitted.create_bucket(request.region)
             if request.versioning:
                 try:

@@ -1,4 +1,4 @@
-"""Native calls between regions whose nodes all run in the test's event loop."""
+"""Native calls, and new buckets, between regions whose nodes all run in the test's event loop."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import socket
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, aclosing
+from dataclasses import replace
 from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
@@ -22,23 +23,28 @@ from anvil_site.node.features.access.native_forwarding import NativeForwarding
 from anvil_site.node.processes.http_servers import HttpServers
 from anvil_site.tls.certificate import load_certificate
 from anvil_site.tls.directory import read_key_pair
+from dataplane.access.policy.identity import IdentityPolicies, parse_identity_policy
 from dataplane.contracts.objects import ObjectAttributes
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.interceptors import native_interceptors
 from dataplane.native.services import native_services
-from dataplane.native.v1.buckets_pb2 import GetBucketRequest
+from dataplane.native.v1.buckets_pb2 import CreateBucketRequest, GetBucketRequest
 from dataplane.native.v1.objects_pb2 import CopyObjectRequest
 from dataplane.native.v1.watch_pb2 import WatchRequest
 from dataplane.objects.bytes_body import BytesBody
 from dataplane.runtime.clock import SYSTEM_CLOCK
 from dataplane.watch.watches import WatchManager
+from s3gateway.app import S3Gateway
 from s3gateway.regions.forwarded_requests import RegionKeys
 from s3gateway.regions.receiver import RegionReceiver
 from s3gateway.regions.relay import RegionRelay
 from s3gateway.regions.relay_header import RelayKeys
 from s3gateway.settings import GatewaySettings
 from tests.support.gateway import gateway_over
+from tests.support.identities import allow, document
 from tests.support.native_api import SECRET, Client, NativeApi
+from tests.support.requests.asgi_client import exchange
+from tests.support.requests.signing import signed
 from tests.support.tls import Authority
 
 KEYS = RegionKeys("primary", {"primary": bytes(32)})
@@ -50,6 +56,7 @@ class Regions:
 
     def __init__(self, folder: Path, stack: AsyncExitStack) -> None:
         self.api, self._folder, self._stack = NativeApi(), folder, stack
+        self.gateways: dict[str, S3Gateway] = {}
         self._urls: dict[str, list[str]] = {}
         self._authority = Authority(folder)
         self._authority.issue(folder)
@@ -64,6 +71,7 @@ class Regions:
         receiver = RegionReceiver(settings, KEYS, RelayKeys.of(), callers.holder, lambda: certificate.pair.chain)
         relay = await stack.enter_async_context(aclosing(RegionRelay(settings, KEYS)))
         gateway = gateway_over(api.directory, api.objects, settings, relay=relay, receiver=receiver)
+        self.gateways[region] = gateway
         watches = WatchManager(api.journal, SECRET, limit=watch_limit)
         services = native_services(
             api.directory,
@@ -150,3 +158,33 @@ async def test_a_copy_keeps_tls_on_the_way_to_its_source(regions: Regions, claim
     await (await regions.client("near")).CopyObject(request)
     with pytest.raises(grpc.aio.AioRpcError, match="'source' has no HTTPS address"):
         await (await regions.client("near", "OWNER", claim)).CopyObject(request)
+
+
+@pytest.mark.parametrize("interface", ["S3", "native"])
+async def test_a_new_bucket_is_authorized_by_its_own_region(regions: Regions, interface: str) -> None:
+    for name in ("near", "far", "third"):
+        await regions.start(name)
+    directory = regions.api.directory
+    app = directory.add_app("CONFINED", "secret", grants=())
+    policy = document(allow("s3:*", Condition={"StringEquals": {"aws:RequestedRegion": "far"}}))
+    principal = replace(app.principal, policies=IdentityPolicies(parse_identity_policy(policy)))
+    directory.credentials["CONFINED"] = replace(app, principal=principal)
+
+    async def is_allowed(endpoint: str, region: str) -> bool:
+        name = f"{endpoint}-to-{region}"
+        if interface == "native":
+            client = await regions.client(endpoint, "CONFINED")
+            code = await client.CreateBucket(CreateBucketRequest(name=name, region=region)).code()
+            assert code in (grpc.StatusCode.OK, grpc.StatusCode.PERMISSION_DENIED)
+        else:
+            constraint = f"<LocationConstraint>{region}</LocationConstraint>"
+            body = f"<CreateBucketConfiguration>{constraint}</CreateBucketConfiguration>".encode()
+            request = signed("PUT", f"/{name}", body, access_key="CONFINED", secret_key="secret", region=endpoint)
+            assert (await exchange(regions.gateways[endpoint], request, [body])).status in (200, 403)
+        return name in directory.buckets
+
+    assert await is_allowed("near", "far")
+    assert directory.buckets["near-to-far"].region == "far"
+    assert await is_allowed("far", "far")
+    for endpoint, region in (("near", "near"), ("near", "third"), ("far", "near"), ("near", "unknown")):
+        assert not await is_allowed(endpoint, region)

@@ -108,7 +108,7 @@ async def far_node(
 
 
 @asynccontextmanager
-async def kept_open(gateway: S3Gateway, request: S3Request, count: int) -> AsyncIterator[list[int]]:
+async def kept_open(gateway: Any, request: S3Request, count: int) -> AsyncIterator[list[int]]:
     """Send a request `count` times and yield the statuses, while the responses continue."""
     replies: list[Reply] = []
     tasks = []
