@@ -302,5 +302,5 @@ class BucketAdmin(ConsoleAdmin):
         total = format_with_quota(in_units(usage.bytes + parts), row.quota_bytes, format_limit)
         if not parts:
             return total
-        link = '{}, including <a class="anvil-link" href="{}">{} of unfinished uploads</a>'
+        link = '<span>{}, including <a class="anvil-link" href="{}">{} of unfinished uploads</a></span>'
         return format_html(link, total, reverse(f"admin:{UNFINISHED}", args=[row.name]), in_units(parts))
