@@ -261,6 +261,7 @@ def test_parquet_is_shown_as_a_table(console: WebDriver, s3: Any, bucket: str, t
 def test_previews_show_files_as_they_were_saved(console: WebDriver, s3: Any, bucket: str, tmp_path: Path) -> None:
     duckdb.sql(f"COPY (SELECT NULL::INT AS unset, 1.10 AS \"2026\") TO '{tmp_path}/a.parquet' (FORMAT parquet)")
     table = "Sales\rname;price\r" + "Jürgen;1,50 €\r" * 2000
+    script = "return document.querySelector('#text-preview:not([aria-busy])')?.innerText"
     for key, body, expected in (
         ("a.csv", table.encode("cp1252"), "1252. The first 500 rows are shown. Sales name price Jürgen 1,50 €"),
         ("a.json", '{"2":1.10,"1":"ü"}'.encode("utf-16"), '{ "2": 1.10, "1": "ü" }'),
@@ -268,8 +269,7 @@ def test_previews_show_files_as_they_were_saved(console: WebDriver, s3: Any, buc
     ):
         s3.put_object(Bucket=bucket, Key=key, Body=body)
         console.get(admin_url(console, f"control/bucket/objects/{bucket}/object/?key={key}"))
-        script = "return document.querySelector('#text-preview:not([aria-busy])')?.innerText"
-        shown = page_wait(console).until(lambda page, script=script: page.execute_script(script))
+        shown = page_wait(console).until(lambda page: page.execute_script(script))
         assert expected in " ".join(shown.split())
 
 

@@ -143,8 +143,17 @@ def test_a_dropped_folder_keeps_its_empty_subfolders(console: WebDriver, s3: Any
     (tmp_path / "top/file").write_text("text")
     folder(console, bucket)
     data = {"items": [], "files": [str(tmp_path / "top")], "dragOperationsMask": 1}
-    for event in ("dragEnter", "dragOver", "drop"):
+
+    def drag(event: str) -> None:
         console.execute_cdp_cmd("Input.dispatchDragEvent", {"type": event, "x": 700, "y": 400, "data": data})
+
+    def is_accepted(page: WebDriver) -> bool:
+        drag("dragEnter")
+        drag("dragOver")
+        return bool(page.find_elements(By.CSS_SELECTOR, "#drop-zone.is-target"))
+
+    page_wait(console).until(is_accepted)  # Chromium opens a folder in a new tab if the page does not accept it.
+    drag("drop")
     await_names(console, ["top/"])
     await_text(console, " uploaded")
     assert [each["Key"] for each in s3.list_objects_v2(Bucket=bucket)["Contents"]] == ["top/empty/", "top/file"]
