@@ -46,6 +46,7 @@ from tests.support.native_api import SECRET, Client, NativeApi
 from tests.support.requests.asgi_client import exchange
 from tests.support.requests.signing import signed
 from tests.support.tls import Authority
+from tests.support.waiting import PATIENCE_SECONDS
 
 KEYS = RegionKeys("primary", {"primary": bytes(32)})
 LIMITS = ListenerLimits(max_streams=16)
@@ -117,7 +118,7 @@ async def regions(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Reg
 async def test_watches_neither_hold_up_other_calls_nor_exceed_their_tenants_share(regions: Regions) -> None:
     await regions.start("far")
     await regions.start("near", watch_limit=40, max_parallel_requests=4)
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(PATIENCE_SECONDS):
         watches = []
         for _ in range(20):
             watches.append((await regions.client("near")).Watch(WatchRequest(bucket="in-far")))

@@ -32,7 +32,7 @@ from tests.support.ports import free_ports
 from tests.support.requests.asgi_client import Exchange, Reply, exchange
 from tests.support.requests.signing import signed
 from tests.support.tls import Authority
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE_SECONDS, until
 
 KEYS = RegionKeys("primary", {"primary": bytes(32)})
 REGION = "eu-central-1"
@@ -118,7 +118,7 @@ async def kept_open(gateway: Any, request: S3Request, count: int) -> AsyncIterat
             replies.append(one.reply)
             tasks.append(asyncio.create_task(gateway(one.scope, one.receive, one.send)))
             if len(tasks) % 50 == 0 or count < 50:  # More would overflow the server's backlog.
-                await until(lambda: all(reply.status for reply in replies), "the responses to begin", 10)
+                await until(lambda: all(reply.status for reply in replies), "the responses to begin")
         yield [reply.status for reply in replies]
     finally:
         for task in tasks:
@@ -271,7 +271,7 @@ async def test_a_write_does_not_use_an_idle_connection_that_has_just_been_closed
     loop = asyncio.get_running_loop()
     with socket.create_server(("127.0.0.1", 0)) as listening:
         listening.setblocking(False)
-        async with gateway_to(listening.getsockname()[1]) as gateway, asyncio.timeout(10):
+        async with gateway_to(listening.getsockname()[1]) as gateway, asyncio.timeout(PATIENCE_SECONDS):
 
             async def answer() -> socket.socket:
                 connection, _ = await loop.sock_accept(listening)
