@@ -165,6 +165,7 @@ class FolderTarget:
                 raise BackupFailed(f"{path} cannot be removed: {error}") from error
 
     def _require_same_folder(self) -> None:
+        known = self._identity  # Another thread may create the folder after this one has found none.
         try:
             status = self.root.stat()
             identity = status.st_dev, status.st_ino
@@ -172,9 +173,9 @@ class FolderTarget:
             identity = None
         except OSError as error:
             raise BackupFailed(f"{self} cannot be read: {error}") from error
-        if self._identity is None:
-            self._identity = identity
-        elif identity != self._identity:
+        if known is None:
+            self._identity = self._identity or identity
+        elif identity != known:
             raise BackupFailed(
                 f"{self} was unmounted, removed or replaced while it was in use. Mount its drive or share, and run the "
                 "command again."

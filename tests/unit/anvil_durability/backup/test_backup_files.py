@@ -137,3 +137,18 @@ def test_a_folder_that_vanishes_is_neither_written_nor_taken_for_empty(tmp_path:
             action()
     writer.abandon()
     assert not list(target.root.glob("*"))
+
+
+def test_a_folder_that_another_thread_creates_is_not_taken_for_a_replaced_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    target = FolderTarget(tmp_path / "new")
+
+    def find_none_and_fall_behind(_path: Path) -> None:
+        monkeypatch.undo()
+        write_file(target, "first", b"1")
+        raise FileNotFoundError
+
+    monkeypatch.setattr(Path, "stat", find_none_and_fall_behind)
+    write_file(target, "second", b"2")
+    assert b"".join(target.read("second")) == b"2"
