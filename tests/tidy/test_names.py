@@ -14,7 +14,7 @@ TOP_LEVEL = {
     ".ci", ".dockerignore", ".gitattributes", ".github", ".gitignore", "CHANGELOG.md", "CONTRIBUTING.md", "Dockerfile",
     "LICENSE", "MANIFEST.in", "Makefile", "README.md", "SECURITY.md", "anvil", "anvil_cli", "anvil_durability",
     "anvil_http", "anvil_site", "benchmarks", "client", "control", "dataplane", "deploy", "docs", "gossip",
-    "manage.py", "mkdocs.yml", "pyproject.toml", "requirements", "s3gateway", "setup.py", "tests",
+    ".python-version", "manage.py", "mkdocs.yml", "pyproject.toml", "requirements", "s3gateway", "setup.py", "tests",
 }  # fmt: skip
 TEST_TIERS = {
     "browser", "cluster", "conformance", "containers", "faults", "fuzz", "integration", "interop", "model",

@@ -42,6 +42,9 @@ CORRECTIONS: dict[str, str] = {
     r"^option REPAIR_BYTES_PER_SECOND: default was `64MiB`, is not set$": (
         "a value that is set means the same; without one, repairs yield to clients and may use at least the old rate"
     ),
+    r"^option CROSS_REGION: default was `redirect`, is not set$": (
+        "a value that is set means the same; without one, requests succeed where clients could not follow the redirect"
+    ),
     r"^option MIN_PROFILE: default was `1\+0`, is not set$": (
         "a value that is set means the same; without one, a deployment with redundancy never writes without it"
     ),

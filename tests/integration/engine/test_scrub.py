@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import errno
-import os
 import time
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -216,18 +216,17 @@ async def test_a_request_for_what_is_under_way_is_refused(bench: PassBench) -> N
     assert not await request_pass(bench.leases, "scrub/1", "a command")
 
 
-RWF_NOWAIT = 8  # Not every build of Python has the name.
+RWF_NOWAIT = 8  # conda-forge's Python has neither the name nor flags for `os.preadv`.
 
 
 def is_cached(file: Path) -> bool | None:
     """Whether the first byte lies in the page cache; None where the file system cannot tell."""
+    byte = ctypes.create_string_buffer(1)
+    vector = (ctypes.c_size_t * 2)(ctypes.addressof(byte), 1)
     with open(file, "rb") as opened:
-        try:
-            return os.preadv(opened.fileno(), [bytearray(1)], 0, RWF_NOWAIT) == 1
-        except BlockingIOError:
-            return False
-        except OSError:
-            return None
+        if ctypes.CDLL(None, use_errno=True).preadv2(opened.fileno(), vector, 1, ctypes.c_long(0), RWF_NOWAIT) == 1:
+            return True
+    return False if ctypes.get_errno() == errno.EAGAIN else None
 
 
 async def test_a_scrub_reads_the_drive_and_leaves_the_page_cache_alone(bench: PassBench) -> None:

@@ -108,14 +108,13 @@ async def test_client_addresses_are_deleted_after_a_day(statistics: StatisticsRo
 async def test_last_size_of_a_period_stays_when_its_rows_are_joined(
     statistics: StatisticsRows, regional_url: str
 ) -> None:
-    now = datetime.now(UTC)
     rows(
         regional_url,
         "INSERT INTO statistics (subject, starts, minutes, stored_bytes) SELECT 'bucket/602', "
         "'2026-01-05 00:00+00'::timestamptz + interval '10 minutes' * n, 10, nullif(n, 20) "
         "FROM generate_series(0, 20) AS n RETURNING 1",
     )
-    await statistics.downsample(take_lease(regional_url, "statistics"), max(now, datetime(2026, 1, 20, tzinfo=UTC)))
+    await statistics.downsample(take_lease(regional_url, "statistics"), datetime(2026, 3, 1, tzinfo=UTC))
     assert rows(regional_url, "SELECT stored_bytes FROM statistics WHERE subject = 'bucket/602'") == [(19,)]
 
 
