@@ -115,7 +115,7 @@ def test_a_standby_follows_closely_and_takes_over_quickly(tmp_path: Path, figure
         near, far = home.machines[0], europe.machines[0]
         here, there = home.app(near), europe.app(far)
         await_link(here, "steady")
-        assert here.raw("PUT", "/steady", "versioning", body=VERSIONING).status == 200
+        assert here.raw("PUT", "/steady", "versioning", body=VERSIONING.encode()).status == 200
         near.anvil("admin standbys add --bucket steady --region europe")
         wait_until(lambda: "following" in far.anvil("admin standbys list").stdout, "it follows", pause_seconds=1)
         with connect(far.layout, REGIONAL_DATABASE) as standby:  # No client can read a standby.

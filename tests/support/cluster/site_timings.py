@@ -88,7 +88,11 @@ def slowdown_in_cuts(writer: Writer, app: App, cut: Callable[[], AbstractContext
 
 
 def revocation_delays(here: App, there: App) -> list[float]:
-    """Return the seconds from sending a request that disables a user here to sending the first refused one there."""
+    """Return the seconds from the response that disables a user here to sending the first refused request there."""
+
+    def revoke(user: App) -> float:
+        admin(here, "set-user-status", accessKey=user.access_key, status="disabled")
+        return time.monotonic()
 
     def measure() -> float:
         user = add_user(here, allow("s3:*", resource="arn:aws:s3:::*"))
@@ -96,12 +100,11 @@ def revocation_delays(here: App, there: App) -> list[float]:
         wait_until(lambda: remote.raw("GET", "/").status == 200, "the user has arrived")
         with ThreadPoolExecutor(1) as thread:
             began = ended = time.monotonic()
-            revocation = thread.submit(admin, here, "set-user-status", accessKey=user.access_key, status="disabled")
+            revocation = thread.submit(revoke, user)
             while remote.raw("GET", "/").status != 403:
                 ended = time.monotonic()
                 assert ended < began + PATIENCE_SECONDS, "the revocation has not arrived"
-            revocation.result()
-        return ended - began
+        return max(0.0, ended - revocation.result())
 
     return [measure() for _ in range(_REVOCATIONS)]
 
