@@ -41,7 +41,7 @@ def test_a_failed_start_is_explained():
 
 def test_an_outside_project_gets_a_node(sources: Path, tmp_path: Path) -> None:
     installed, project = Installed(tmp_path / "installed", str(sources)), tmp_path / "project"
-    blocks = code_blocks("use/clients.md", "python")
+    blocks = [block for block in code_blocks("use/clients.md", "python") if "anvil_" in block]
     files = {
         "conftest.py": "\n".join(block for block in blocks if "def test_" not in block),
         "test_project.py": "\n".join(block for block in blocks if "def test_" in block) + ISOLATION_TESTS,
