@@ -48,7 +48,8 @@ def without_body(send: Send) -> Send:
 
     async def send_head(message: Message) -> None:
         if message["type"] == "http.response.start":
-            await send(message)
+            # Otherwise nginx waits for the body, and then closes the connection on which its client sends more.
+            await send({**message, "headers": [*message["headers"], (b"x-accel-expires", b"0")]})
             return
         await send({**message, "more_body": True})
         raise ResponseAbandoned

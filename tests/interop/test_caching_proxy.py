@@ -102,7 +102,8 @@ def test_responses_of_the_rest_api_are_not_shared(cached: App, s3_node: S3Node) 
 def test_head_works_although_the_cache_sends_get(cached: App, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"private")
     client = cached.s3()
-    assert client.head_object(Bucket=bucket, Key="k")["ContentLength"] == 7
+    for _ in range(30):  # The connection stays usable.
+        assert client.head_object(Bucket=bucket, Key="k")["ContentLength"] == 7
     assert refusal(client.head_object, Bucket=bucket, Key="missing")[0] == 404
     client.head_bucket(Bucket=bucket)
     assert client.get_object(Bucket=bucket, Key="k")["Body"].read() == b"private"
