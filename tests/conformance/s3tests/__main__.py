@@ -148,6 +148,7 @@ class Suite:
             "S3TEST_CONF": str(settings),
             RECORD_FILE: str(self._record),
             "PYTHONPATH": str(ROOT),
+            "PYTEST_ADDOPTS": "-p no:anvil",  # That path also names our plugin, which is not installed there.
             "AWS_DATA_PATH": str(folder / "models"),
         }
 
