@@ -144,16 +144,16 @@ def test_a_dropped_folder_keeps_its_empty_subfolders(console: WebDriver, s3: Any
     folder(console, bucket)
     data = {"items": [], "files": [str(tmp_path / "top")], "dragOperationsMask": 1}
 
-    def drag(event: str) -> None:
-        console.execute_cdp_cmd("Input.dispatchDragEvent", {"type": event, "x": 700, "y": 400, "data": data})
+    def drag(event: str, x: int, y: int) -> None:
+        console.execute_cdp_cmd("Input.dispatchDragEvent", {"type": event, "x": x, "y": y, "data": data})
 
     def is_accepted(page: WebDriver) -> bool:
-        drag("dragEnter")
-        drag("dragOver")
+        drag("dragEnter", 100, 400)
+        drag("dragOver", 100, 400)
         return bool(page.find_elements(By.CSS_SELECTOR, "#drop-zone.is-target"))
 
-    page_wait(console).until(is_accepted)  # Chromium opens a folder in a new tab if the page does not accept it.
-    drag("drop")
+    page_wait(console).until(is_accepted)
+    drag("drop", 700, 400)  # Chromium opens the folder in a new tab unless the element that it enters accepts it.
     await_names(console, ["top/"])
     await_text(console, " uploaded")
     assert [each["Key"] for each in s3.list_objects_v2(Bucket=bucket)["Contents"]] == ["top/empty/", "top/file"]

@@ -185,11 +185,14 @@ export function listenForUploads() {
   for (const button of document.querySelectorAll('[data-opens]')) {
     button.addEventListener('click', () => document.getElementById(button.dataset.opens).click());
   }
-  document.addEventListener('dragover', (event) => {
-    if (!event.dataTransfer.types.includes('Files')) return;
-    event.preventDefault();
-    zone.classList.add('is-target');
-  });
+  // If only the last of these events was not canceled, the browser opens the dropped file instead.
+  for (const type of ['dragenter', 'dragover']) {
+    document.addEventListener(type, (event) => {
+      if (!event.dataTransfer.types.includes('Files')) return;
+      event.preventDefault();
+      zone.classList.add('is-target');
+    });
+  }
   document.addEventListener('dragleave', (event) => {
     if (!event.relatedTarget) zone.classList.remove('is-target');
   });
