@@ -9,10 +9,12 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Any
 
-from django_filters import BooleanFilter
+from django_filters import BooleanFilter, ModelChoiceFilter
 from django_filters.rest_framework import DjangoFilterBackend
 from rest_framework.exceptions import ValidationError
 from rest_framework.request import Request
+
+from control.api.tenancy import visible_rows
 
 PUBLIC_NAMES = {
     "app__name": "app_name",  # The `app` filter takes the app's ID.
@@ -43,7 +45,12 @@ class StrictFilterBackend(DjangoFilterBackend):  # type: ignore[misc]
         PostgreSQL rejects some offsets that Python accepts.
         """
         filterset = super().get_filterset(request, queryset, view)
-        if filterset is not None and filterset.is_valid():
+        if filterset is None:
+            return None
+        for each in filterset.filters.values():
+            if isinstance(each, ModelChoiceFilter):  # Its error would tell which IDs other tenants have.
+                each.queryset = visible_rows(request, each.queryset)
+        if filterset.is_valid():
             given = filterset.form.cleaned_data
             for name, value in given.items():
                 if isinstance(value, datetime):

@@ -4200,8 +4200,10 @@ paths:
   /api/v1/statistics/:
     get:
       operationId: statistics_list
-      description: Return the statistics of the node's region, or of one bucket, tenant
-        or node in it.
+      description: |-
+        Return the statistics of the node's region, or of one bucket, tenant or node in it.
+
+        A tenant admin gets those of the tenant, or of one of its buckets.
       summary: Requests, latency and capacity over time
       parameters:
       - in: query

@@ -27,7 +27,7 @@ _DAY_SECONDS: Final = 86400
 def rest_tokens_page(request: HttpRequest) -> HttpResponse:
     """A new token appears only in the response to the POST that created it."""
     user = request.user
-    if not isinstance(user, AdminUser) or user.tenant_id is not None:
+    if not isinstance(user, AdminUser) or user.is_member:
         raise PermissionDenied
     if "revoke" in request.POST:
         return _revoke(request, user)

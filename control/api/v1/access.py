@@ -11,10 +11,10 @@ from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
 from control.api.strict_fields import StrictFieldsMixin
+from control.api.tenancy import TenantScopedMixin, get_visible_bucket
 from control.models import AccessLevel, BucketAccess
 from control.services.accounts import bucket_access
 from control.services.accounts.bucket_access import RecipientKind
-from control.services.lookup import get_bucket
 
 
 class AccessSerializer(StrictFieldsMixin, serializers.Serializer[BucketAccess]):
@@ -42,7 +42,7 @@ class GivenAccessSerializer(AccessSerializer):
     invitation_url = serializers.CharField(read_only=True, allow_null=True, help_text="The link of an `invitation`.")
 
 
-class AccessViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[BucketAccess]):
+class AccessViewSet(TenantScopedMixin, mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[BucketAccess]):
     """Access entries let a person, app or provider group read or write a bucket or folder."""
 
     queryset = bucket_access.entries()
@@ -56,7 +56,7 @@ class AccessViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[Buck
         serializer.is_valid(raise_exception=True)
         values = serializer.validated_data
         given = bucket_access.give(
-            get_bucket(values["bucket"]),
+            get_visible_bucket(request, values["bucket"]),
             RecipientKind(values["recipient_type"]),
             values["recipient"],
             folder=values["folder"],

@@ -14,6 +14,7 @@ from rest_framework.response import Response
 from control.api.audit_origin import origin_of
 from control.api.name_lookup import AppField, NameLookupMixin, id_or_name_regex
 from control.api.strict_fields import StrictFieldsMixin
+from control.api.tenancy import STANDARD_ACTIONS, TenantScopedMixin
 from control.deployment import get_deployment
 from control.models import App, Credential, Grant, Tenant
 from control.services.accounts import apps, credentials, grants
@@ -72,7 +73,7 @@ class AppChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[App]):
         read_only_fields = ["name"]
 
 
-class AppViewSet(NameLookupMixin, viewsets.ModelViewSet[App]):
+class AppViewSet(TenantScopedMixin, NameLookupMixin, viewsets.ModelViewSet[App]):
     """Apps are the identities with which programs access the store.
 
     Creating an app returns its first credential. A new app has no permissions until you grant some.
@@ -80,6 +81,7 @@ class AppViewSet(NameLookupMixin, viewsets.ModelViewSet[App]):
 
     queryset = App.objects.select_related("tenant")
     lookup_value_regex = id_or_name_regex("reset-secret")
+    tenant_actions = (*STANDARD_ACTIONS, "reset_secret")
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact", "startswith"], "enabled": ["exact"]}
 
@@ -164,12 +166,13 @@ class NewCredentialSerializer(CredentialSerializer):
         fields = [*CredentialSerializer.Meta.fields, "client_id", "client_secret"]
 
 
-class CredentialViewSet(viewsets.ModelViewSet[Credential]):
+class CredentialViewSet(TenantScopedMixin, viewsets.ModelViewSet[Credential]):
     """Credentials are the access keys of apps. A secret is shown only when it is created or reset."""
 
     queryset = Credential.objects.select_related("app__tenant")
     lookup_field = "access_key"
     lookup_value_regex = "(?:(?!/reset-secret/$).)+"  # A chosen key can contain dots and slashes.
+    tenant_actions = (*STANDARD_ACTIONS, "reset_secret")
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_fields: Any = {
         "app": ["exact"], "app__name": ["exact"], "app__tenant__name": ["exact"], "enabled": ["exact"],
@@ -231,7 +234,9 @@ class GrantSerializer(StrictFieldsMixin, serializers.ModelSerializer[Grant]):
         validators: list[Any] = []  # Granting is idempotent.
 
 
-class GrantViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[Grant]):
+class GrantViewSet(
+    TenantScopedMixin, mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[Grant]
+):
     """Grants give permissions to apps. Changes take effect on every worker within a second."""
 
     queryset = Grant.objects.select_related("app__tenant")

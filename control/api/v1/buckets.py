@@ -12,7 +12,9 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
+from control.api.permissions import tenant_of
 from control.api.strict_fields import StrictFieldsMixin
+from control.api.tenancy import STANDARD_ACTIONS, TenantScopedMixin
 from control.api.v1.objects import (
     FolderSerializer,
     ObjectsQuerySerializer,
@@ -28,6 +30,7 @@ from control.relations import bucket_relations
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets, public_access
 from control.statistics.bucket_usage import attach_savings, attach_usage
+from dataplane.errors import AccessDenied
 
 _FIELDS = [
     "id", "name", "tenant", "region", "public_read", "relations", "object_lock", *QUOTA_FIELDS, "stored_bytes",
@@ -90,7 +93,7 @@ class BucketChangeSerializer(StrictFieldsMixin, UsageFields, PublicFields, seria
         read_only_fields = ["name", "object_lock", "state", "generation"]
 
 
-class BucketViewSet(viewsets.ModelViewSet[Bucket]):
+class BucketViewSet(TenantScopedMixin, viewsets.ModelViewSet[Bucket]):
     """Buckets hold a tenant's objects in one region. Only empty buckets can be deleted.
 
     `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
@@ -102,6 +105,7 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
     queryset = Bucket.objects.select_related("tenant", "region").annotate(relations=bucket_relations.IS_ENABLED)
     lookup_field = "name"
     lookup_value_regex = "[^/]+"
+    tenant_actions = (*STANDARD_ACTIONS, "objects", "presign")
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_fields: Any = {
         "tenant__name": ["exact"], "region__name": ["exact"], "public_read": ["exact"], "state": ["exact"],
@@ -119,7 +123,7 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
         return page
 
     def get_object(self) -> Bucket:
-        found = super().get_object()
+        found: Bucket = super().get_object()
         attach_usage([found])
         attach_savings([found])
         return found
@@ -151,6 +155,10 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
     def perform_update(self, serializer: serializers.BaseSerializer[Bucket]) -> None:
         assert serializer.instance is not None
         given, origin = serializer.validated_data, origin_of(self.request)
+        if tenant_of(self.request) is not None:  # The profile affects the capacity that all tenants share.
+            present = serializer.instance.profile
+            if (given.pop("profile", present) or buckets.DEFAULT_PROFILE) != (present or buckets.DEFAULT_PROFILE):
+                raise AccessDenied("Only a SuperAdmin can change a bucket's erasure coding profile.")
         if "relations" in given:
             bucket_relations.set_enabled(serializer.instance, on=given["relations"], origin=origin)
         if changes := {field: given[field] for field in QUOTA_FIELDS if field in given}:

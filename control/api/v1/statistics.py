@@ -10,10 +10,13 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
+from control.api.permissions import tenant_of
 from control.api.strict_fields import StrictFieldsMixin
+from control.api.tenancy import get_visible_bucket
 from control.deployment import get_deployment
 from control.statistics.history import SPANS
 from control.statistics.subjects import history_rows, resolve_subject
+from dataplane.errors import AccessDenied, NoSuchResource
 
 
 class StatisticsQuerySerializer(StrictFieldsMixin, serializers.Serializer[Any]):
@@ -47,7 +50,12 @@ class StatisticsSerializer(serializers.Serializer[Any]):
 
 
 class StatisticsView(APIView):
-    """Return the statistics of the node's region, or of one bucket, tenant or node in it."""
+    """Return the statistics of the node's region, or of one bucket, tenant or node in it.
+
+    A tenant admin gets those of the tenant, or of one of its buckets.
+    """
+
+    tenant_actions = ("get",)
 
     @extend_schema(
         summary="Requests, latency and capacity over time",
@@ -60,5 +68,20 @@ class StatisticsView(APIView):
         serializer.is_valid(raise_exception=True)
         given = dict(serializer.validated_data)
         span = given.pop("span")
-        rows = history_rows(resolve_subject(get_deployment().regional.region, **given), span)
+        rows = history_rows(resolve_subject(get_deployment().regional.region, **_confined(request, given)), span)
         return Response(StatisticsSerializer(rows, many=True).data)
+
+
+def _confined(request: Request, names: dict[str, str]) -> dict[str, str]:
+    """Return the names of the subject, after checking that the caller may see it."""
+    tenant = tenant_of(request)
+    if tenant is None:
+        return names
+    if names["node"]:
+        raise AccessDenied("A node serves all tenants. Ask for your tenant or one of its buckets.")
+    if names["tenant"] not in ("", tenant.name):
+        raise NoSuchResource("tenant", names["tenant"])
+    if names["bucket"]:
+        get_visible_bucket(request, names["bucket"])
+        return names
+    return names | {"tenant": tenant.name}

@@ -100,6 +100,7 @@ class TokenViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[RestT
     queryset = RestToken.objects.none()
     serializer_class = RestTokenSerializer
     permission_classes = (HasAnyScope,)
+    tenant_actions = ("list", "retrieve", "create", "destroy")
     filterset_fields: Any = {"user__username": ["exact"], "name": ["exact"], "scope": ["exact"]}
 
     def get_queryset(self) -> QuerySet[RestToken]:

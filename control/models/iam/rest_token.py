@@ -25,6 +25,8 @@ class RestToken(models.Model):
     """Whether its creator chose the name."""
     digest = models.CharField(max_length=64, db_collation="C")
     scope = models.CharField(max_length=16, choices=TokenScope.choices)
+    tenant_id = models.BigIntegerField(null=True, blank=True)
+    """The tenant of the tenant admin who created it. The token allows nothing while its user has another, or none."""
     account_stamp = models.CharField(max_length=64)
     """The user's `token_stamp` at creation. The token is valid only while the two are equal."""
     parent = models.ForeignKey("self", on_delete=models.CASCADE, related_name="children", null=True, blank=True)

@@ -36,6 +36,7 @@ _ROLE_SCOPES: Final[dict[str, TokenScope]] = {
     Role.SUPER_ADMIN: TokenScope.ADMIN,
     Role.READ_ONLY_VIEWER: TokenScope.READ,
     Role.ONBOARDER: TokenScope.ONBOARD,
+    Role.TENANT_ADMIN: TokenScope.ADMIN,
 }
 
 
@@ -55,7 +56,13 @@ class IssuedToken:
 
 
 def effective_scope(user: AdminUser, token: RestToken | None = None) -> TokenScope | None:
-    """Return what both the user's current role and the token, if one is used, allow."""
+    """Return what both the user's current role and the token, if one is used, allow.
+
+    A tenant admin's scope holds only within the tenant. The tokens that earlier releases gave to tenant admins allowed
+    nothing and never expire, so they still allow nothing.
+    """
+    if not user.can_sign_in or (token is not None and token.tenant_id != user.tenant_id):
+        return None
     of_role = _ROLE_SCOPES.get(user.role)
     if token is None or token.scope in (TokenScope.ADMIN, of_role):
         return of_role
@@ -65,7 +72,8 @@ def effective_scope(user: AdminUser, token: RestToken | None = None) -> TokenSco
 def available_scopes(user: AdminUser, token: RestToken | None = None) -> list[TokenScope]:
     """Return the scopes that the caller's new tokens can have, the widest last."""
     scope = None if user.issuer else effective_scope(user, token)
-    return [each for each in TokenScope if scope in (each, TokenScope.ADMIN)]
+    offered = TokenScope if user.tenant_id is None else (TokenScope.READ, TokenScope.ADMIN)
+    return [each for each in offered if scope in (each, TokenScope.ADMIN)]
 
 
 def check_eligible(user: AdminUser, token: RestToken | None = None) -> None:
@@ -87,6 +95,7 @@ def create(
     """Create a token, by default with the caller's scope. `parent` is the token with which the caller asks for it.
 
     While older nodes remain, a request without name, scope and lifetime gets the plain token that they accept too.
+    They refuse tenant admins anyway.
     """
     if name is not None:
         validate_name(name, argument="token name")
@@ -95,7 +104,7 @@ def create(
         if parent is not None and not _valid().filter(pk=parent.pk).exists():
             raise AccessDenied("The token of this request was revoked in the meantime.")
         granted, expires_at = _checked_scope(row, scope, parent), _expiry(seconds, parent)
-        if (name, scope, seconds, parent) == (None, None, None, None) and has_nodes_before_0_5():
+        if all(each is None for each in (name, scope, seconds, parent, row.tenant_id)) and has_nodes_before_0_5():
             plain = PlainToken.objects.get_or_create(user=row)[0]
             return IssuedToken(_adopt(plain), plain.key)
         secret = secrets.token_hex(20)
@@ -104,12 +113,13 @@ def create(
             user=row,
             **_identity(secret, name),
             scope=granted,
+            tenant_id=row.tenant_id,
             account_stamp=row.token_stamp,
             parent=parent if parent and parent.expires_at else None,
             expires_at=expires_at,
         )
         if name is not None:  # The others are recorded as sign-ins, whose number is limited.
-            audit.record(origin, "token.create", str(token), after=_snapshot(token))
+            audit.record(origin, "token.create", str(token), tenant=row.tenant_name, after=_snapshot(token))
     return IssuedToken(token, secret)
 
 
@@ -140,7 +150,7 @@ def managed_by(user: AdminUser, token: RestToken | None = None) -> QuerySet[Rest
     A token that is narrower than its user's role reaches only itself and the tokens that it created.
     """
     scope = effective_scope(user, token)
-    if scope is TokenScope.ADMIN:
+    if scope is TokenScope.ADMIN and user.tenant_id is None:
         return all_tokens()
     if token is None or scope is effective_scope(user):
         return all_tokens().filter(user=user)
@@ -160,7 +170,7 @@ def revoke(token: RestToken, *, origin: AuditOrigin) -> None:
         AdminUser.objects.select_for_update().filter(pk=token.user_id).first()
         PlainToken.objects.alias(digest=_Digest("key")).filter(user=token.user_id, digest=token.digest).delete()
         if RestToken.objects.filter(pk=token.pk).delete()[0]:
-            audit.record(origin, "token.revoke", str(token), before=_snapshot(token))
+            audit.record(origin, "token.revoke", str(token), tenant=token.user.tenant_name, before=_snapshot(token))
 
 
 def describe(token: RestToken) -> dict[str, Any]:

@@ -61,6 +61,7 @@ OPEN = {
     "/admin/password_change/done/",
     "/admin/search/",
     "/admin/second-factor/",
+    "/admin/tokens/",
     "/admin/control/app/access-check/",
     "/admin/control/bucket/objects/",
     "/admin/control/iampolicyversion/",
@@ -72,6 +73,18 @@ OPEN = {
 }
 """Pages without a parameter. Whoever adds one here has seen to it that it shows one tenant only."""
 FOR_EVERYBODY = {"/api/v1/docs/", "/api/v1/personaldb/keys/", "/api/v1/schema/", "/api/v1/token/"}
+OPEN_IN_REST = {
+    *(
+        f"{name}/{row}"
+        for name in ("access", "apps", "buckets", "credentials", "grants", "tokens")
+        for row in ("", "1/")
+    ),
+    "apps/1/reset-secret/",
+    "buckets/1/objects/",
+    "buckets/1/presign/",
+    "credentials/1/reset-secret/",
+    "statistics/",
+}
 APP_PAGES = ("/admin/control/", "/admin/metadata/")
 """Of a route with a choice in it."""
 
@@ -286,17 +299,22 @@ def test_identities_of_other_tenants_cannot_be_assumed(tenant_client: Client, th
             assert tenant_client.get(page, {"as": "app:ours-app", "key": "a"}).status_code != 404, page
 
 
-def test_the_rest_api_refuses_tenant_admins_with_an_explanation(tenant_client: Client) -> None:
-    asked = 0
+def test_every_rest_route_refuses_tenant_admins_or_shows_only_their_tenant(tenant_client: Client) -> None:
+    refused, opened = 0, set()
     for route in routes(get_resolver()):
         path = PARAMETER.sub("1", route)
-        if path.startswith("/api/v1/") and "(" not in path and path not in FOR_EVERYBODY:
-            for method in ("GET", "POST", "PATCH", "DELETE"):
-                response = tenant_client.generic(method, path)
-                assert response.status_code == 403, (method, path)
+        if not path.startswith("/api/v1/") or path == "/api/v1/(?:.*/)?" or path in FOR_EVERYBODY:
+            continue
+        for method in ("GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"):
+            response = tenant_client.generic(method, path)
+            assert b"theirs" not in response.content, (method, path)
+            if response.status_code == 403:
                 assert "SuperAdmin" in response.json()["detail"]
-                asked += 1
-    assert asked > 200
+                refused += 1
+            else:
+                opened.add(path.removeprefix("/api/v1/"))
+    assert opened == OPEN_IN_REST
+    assert refused > 300
 
 
 def test_denials_of_other_tenants_are_not_found(tenant_client: Client, ours: IssuedCredential) -> None:
