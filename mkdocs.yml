@@ -71,6 +71,7 @@ nav:
       - operate/nodes.md
       - operate/back-up.md
       - operate/recover.md
+      - operate/tenants.md
       - operate/automate.md
       - operate/upgrade.md
       - operate/troubleshoot.md

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network
 
+from dataplane.contracts.principals import Principal
 from dataplane.objects.settings import MAX_PART_BYTES
 
 KIB = 1024
@@ -102,3 +103,9 @@ class GatewaySettings:
     max_xml_bytes: int = 2 * MIB
     """The default size limit for XML request bodies. It fits 10,000 parts or 1,000 deletions."""
     max_put_bytes: int = MAX_PART_BYTES
+
+    def region_for_new_bucket(self, owner: Principal) -> str:
+        """Return the first region of a tenant that may not use this one, or else "", if its request names none."""
+        if owner.may_store_in(self.region, *self.former_regions):
+            return ""
+        return next((name for name in owner.regions or () if name in self.region_endpoints), "")

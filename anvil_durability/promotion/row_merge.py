@@ -132,7 +132,11 @@ def _merge_aspect(change: Change, aspect: Aspect, theirs: Row, ours: Row) -> Out
         case Rule.POLICY:
             _write_policy(change, first, theirs[first])
             return Outcome.APPLIED
-        case Rule.FOLLOW:
+        case Rule.SUBSET if is_contested:
+            lists = [set(row[first]) for row in (ours, theirs) if row[first] is not None]
+            row_edits.update(model, ours, {first: sorted(set.intersection(*lists))})
+            return Outcome.RESTRICTED
+        case Rule.FOLLOW | Rule.SUBSET:
             return outcome_of(not is_contested and row_edits.update(model, ours, values))
     if first == "password" and ours[first].startswith("!"):  # A cut-off region has ended this account's sessions.
         return Outcome.SAME

@@ -21,6 +21,8 @@ class Rule(enum.Enum):
     """Take the columns unless both sides have changed them. They give no access."""
     POLICY = enum.auto()
     """Take the text unless both sides have changed it. It then allows only what both allow."""
+    SUBSET = enum.auto()
+    """Take a list of what is allowed, where null is everything. If both sides have changed it, keep what both allow."""
     COUNTER = enum.auto()
     END = enum.auto()
     """End the row's access."""
@@ -107,7 +109,7 @@ SUBJECTS: Final = (
     _machines(models.ClusterMember, _follow("role", "removed_at"), _follow("public_key", "node_id")),
     Subject(models.ClusterToken, (Aspect(Rule.END, ("used_by_id",)),), ("digest",), ignored=("cluster",)),
     # The promoted region may have given a tenant data, or used an encryption key.
-    Subject(models.Tenant, (_ENABLED,), deleted=Fate.DISABLE, disabled=_OFF),
+    Subject(models.Tenant, (_ENABLED, Aspect(Rule.SUBSET, ("regions",))), deleted=Fate.DISABLE, disabled=_OFF),
     Subject(
         models.EncryptionKey,
         (Aspect(Rule.SWITCH, ("enabled",)),),

@@ -16,9 +16,10 @@ from control.models import AdminUser, App, BucketAccess, BucketPhase, Credential
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.services.accounts import tenants
 from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
+from control.services.tenancy import confinement
 
 _PARTS: Final = {"policies": identities.apply_policy, "apps": identities.apply_app, "webhooks": webhooks.apply_webhook}
-_FIELDS: Final = ("enabled", "email", "bucket_limit", *QUOTA_FIELDS, *RATE_FIELDS, *_PARTS, "buckets")
+_FIELDS: Final = ("enabled", "email", "bucket_limit", "regions", *QUOTA_FIELDS, *RATE_FIELDS, *_PARTS, "buckets")
 
 
 def apply_tenants(run: Run, entry: Entry) -> None:
@@ -43,6 +44,11 @@ def _apply_tenant(run: Run, name: str, entry: Entry) -> dict[str, buckets.Fields
         run.note_if_disabled(entry, tenant)
     with run.step(entry):
         _apply_own_fields(run, tenant, fields)
+    if regions := fields.get("regions"):
+        with run.step(regions):
+            _apply_regions(run, tenant, regions)
+        if regions.path in run.failed and (skipped := fields.pop("buckets", None)):
+            run.warn(skipped, "They are skipped, because the tenant's regions could not be applied.")
     for part, apply in _PARTS.items():
         for child_name, child in fields[part].mapping().items() if part in fields else ():
             with run.step(child, restricts=entry.path if part == "policies" else ""):
@@ -88,12 +94,22 @@ def _apply_own_fields(run: Run, tenant: Tenant, fields: dict[str, Entry]) -> Non
                     store(tenant, limits, origin=run.origin)
 
 
+def _apply_regions(run: Run, tenant: Tenant, entry: Entry) -> None:
+    names = confinement.resolve(tenant, None if entry.is_null else [each.text() for each in entry.one_or_more()])
+    widens = tenant.regions is not None and (names is None or not set(names) <= set(tenant.regions))
+    run.guard_access(entry, "these regions", names, widens=widens)
+    before, after = ("all" if each is None else f"[{', '.join(each)}]" for each in (tenant.regions, names))
+    if run.differs(entry, before, after):
+        confinement.set_regions(tenant, names, origin=run.origin)
+
+
 def describe_tenant(tenant: Tenant, gateway: SettingsGateway, region: str) -> dict[str, Any]:
     local = tenant.buckets.filter(region__name=region, state=BucketPhase.READY)
     own = {
         "enabled": None if tenant.enabled else False,
         "email": tenant.email or None,
         "bucket_limit": None if tenant.bucket_limit == DEFAULT_BUCKET_LIMIT else tenant.bucket_limit,
+        "regions": tenant.regions,
         **{name: shown(name, getattr(tenant, name)) for name in (*QUOTA_FIELDS, *RATE_FIELDS)},
     }
     parts = {

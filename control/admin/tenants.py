@@ -2,55 +2,70 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, cast
 
 from django.contrib import admin
 from django.db import transaction
+from django.forms import ChoiceField
 from django.http import HttpRequest
 
 from control.admin.base import ConsoleAdmin, ServiceForm, related_rows_link
 from control.admin.charts import ChartedAdmin
+from control.admin.identity.fields import multi_select_field
 from control.admin.usage import SizeField, format_tenant_usage
-from control.models import Tenant
+from control.models import Region, Tenant
 from control.services.accounts import tenants
 from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
 from control.services.origin import AuditOrigin
+from control.services.tenancy import confinement
 from control.sizes import format_limit
 
-_SIZES = {
+_DISPLAYS = {
+    "regions": "allowed_regions",
     "quota_bytes": "size_quota",
     "upload_bytes_per_second": "upload_rate",
     "download_bytes_per_second": "download_rate",
 }
-"""The methods that show the sizes to users who cannot edit them, by field."""
+"""The methods that show values to users who cannot edit them, by field."""
 
 
-class _QuotaForm(ServiceForm):
+class _TenantForm(ServiceForm):
     quota_bytes = SizeField(
         label="Size quota", help_text="The total for all buckets, such as 10GiB. Leave empty for no limit."
     )
+    regions = multi_select_field(
+        "Allowed regions", help_text="The only regions in which it may keep data. Leave empty to allow all."
+    )
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        # A deleted region stays selected, because saving the form would otherwise allow all.
+        choices = {name: f"{name} (deleted)" for name in self.instance.regions or ()}
+        choices |= {name: name for name in Region.objects.values_list("name", flat=True)}
+        cast(ChoiceField, self.fields["regions"]).choices = sorted(choices.items())
 
 
-class TenantAddForm(_QuotaForm):
+class TenantAddForm(_TenantForm):
     class Meta:
         model = Tenant
-        fields = ["name", "bucket_limit", "email", *QUOTA_FIELDS]
+        fields = ["name", "bucket_limit", "email", "regions", *QUOTA_FIELDS]
         labels = {"quota_objects": "Object quota"}
         help_texts = {"quota_objects": "Includes old versions and delete markers."}
 
     @transaction.atomic
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Tenant:
         row = tenants.create(given["name"], bucket_limit=given["bucket_limit"], email=given["email"], origin=origin)
+        confinement.set_regions(row, given["regions"] or None, origin=origin)
         return tenants.set_quota(row, {field: given[field] for field in QUOTA_FIELDS}, origin=origin)
 
 
-class TenantChangeForm(_QuotaForm):
+class TenantChangeForm(_TenantForm):
     upload_bytes_per_second = SizeField(help_text="Per node, for example 100MiB. Faster uploads are throttled.")
     download_bytes_per_second = SizeField(help_text="Per node. Faster downloads are throttled.")
 
     class Meta:
         model = Tenant
-        fields = ["enabled", "bucket_limit", "email", *QUOTA_FIELDS, *RATE_FIELDS]
+        fields = ["enabled", "bucket_limit", "email", "regions", *QUOTA_FIELDS, *RATE_FIELDS]
         labels = TenantAddForm.Meta.labels
         help_texts = TenantAddForm.Meta.help_texts | {
             "requests_per_second": "The average rate allowed per node.",
@@ -62,6 +77,8 @@ class TenantChangeForm(_QuotaForm):
     def change(self, row: Tenant, given: dict[str, Any], origin: AuditOrigin) -> Tenant:
         tenants.set_quota(row, {field: given[field] for field in QUOTA_FIELDS}, origin=origin)
         tenants.set_rates(row, {field: given[field] for field in RATE_FIELDS}, origin=origin)
+        if "regions" in self.changed_data:
+            confinement.set_regions(row, given["regions"] or None, origin=origin)
         return tenants.update(
             row, enabled=given["enabled"], bucket_limit=given["bucket_limit"], email=given["email"], origin=origin
         )
@@ -81,6 +98,7 @@ class TenantAdmin(ChartedAdmin, ConsoleAdmin):
         "enabled",
         "bucket_limit",
         "email",
+        "regions",
         *QUOTA_FIELDS,
         *RATE_FIELDS,
         "its_apps",
@@ -95,7 +113,11 @@ class TenantAdmin(ChartedAdmin, ConsoleAdmin):
     editable_by_tenants = False
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
-        return [_SIZES.get(name, name) for name in super().get_readonly_fields(request, obj)]
+        return [_DISPLAYS.get(name, name) for name in super().get_readonly_fields(request, obj)]
+
+    @admin.display(description="Allowed regions")
+    def allowed_regions(self, tenant: Tenant) -> str:
+        return "All" if tenant.regions is None else ", ".join(tenant.regions) or "None"
 
     @admin.display(description="Size quota")
     def size_quota(self, tenant: Tenant) -> str:

@@ -28,7 +28,7 @@ from dataplane.errors import NoSuchResource
 
 _OWNER_COLUMNS: Final = f"""
     owner.id, owner.name, owner.path, owner.tags::json, owner.tenant_id, tenant.name AS tenant_name, tenant.quota_bytes,
-    {", ".join(RATE_FIELDS)}, {BOUNDARY_SQL} AS boundary
+    tenant.regions::json, {", ".join(RATE_FIELDS)}, {BOUNDARY_SQL} AS boundary
 """
 _APP_COLUMNS: Final = f"""
     {_OWNER_COLUMNS}, false AS is_role, {APP_POLICIES_SQL} AS policies, {ENTRIES_SQL} AS entries,
@@ -105,6 +105,7 @@ def load_administrator(tenant_id: str, accountless_tenant: str) -> Principal | N
         accountless=tenant.name == accountless_tenant,
         rates=rates_of(tenant),
         quota_bytes=tenant.quota_bytes,
+        regions=None if tenant.regions is None else tuple(tenant.regions),
     )
 
 
@@ -191,6 +192,7 @@ def _principal(row: Any, access_key: str, accountless_tenant: str) -> Principal:
         accountless=row.tenant_name == accountless_tenant,
         rates=rates_of(row),
         quota_bytes=row.quota_bytes,
+        regions=None if row.regions is None else tuple(row.regions),
     )
 
 

@@ -180,6 +180,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "tenants_list": CommandInfo("admin tenants list", read_only=True),
     "tenants_set_quota": CommandInfo("admin tenants set-quota", target="--name"),
     "tenants_set_rates": CommandInfo("admin tenants set-rates", target="--name"),
+    "tenants_set_regions": CommandInfo("admin tenants set-regions", target="--name", revokes=True),
     "tenants_show": CommandInfo("admin tenants show", target="--name", read_only=True),
     "tiers_create": CommandInfo("admin tiers create", target="--name"),
     "tiers_delete": CommandInfo("admin tiers delete", target="--name"),

@@ -98,6 +98,7 @@ def tenant_row(tenant: Tenant) -> dict[str, Any]:
         "buckets": tenant.buckets.count(),
         "bucket_limit": tenant.bucket_limit,
         "email": tenant.email,
+        "regions": tenant.regions,
         **audit.snapshot(tenant, *QUOTA_FIELDS, *RATE_FIELDS),
         "created_at": tenant.created_at,
     }

@@ -6,12 +6,14 @@ The versioning, object lock and deletion state that the data plane enforces is i
 from __future__ import annotations
 
 import uuid
+from typing import Any
 
-from django.db import models
+from django.db import models, transaction
 from django.db.models.functions import Now
 
 from control.models.region import Region
-from control.models.tenant import Tenant
+from control.models.tenant import Tenant, admit_to_region
+from dataplane.metadata.models import StandbyPairRow
 
 
 class BucketPhase(models.TextChoices):
@@ -72,6 +74,13 @@ class Bucket(models.Model):
     def __str__(self) -> str:
         return self.name
 
+    def save(self, **options: Any) -> None:
+        if not self._state.adding:
+            return super().save(**options)
+        with transaction.atomic():
+            admit_to_region(self.tenant_id, self.region)
+            return super().save(**options)
+
 
 class StandbyPhase(models.TextChoices):
     FOLLOWING = "following", "Following"
@@ -91,3 +100,11 @@ class BucketStandby(models.Model):
 
     def __str__(self) -> str:
         return f"{self.bucket} in {self.region}"
+
+    def save(self, **options: Any) -> None:
+        """Save the row. One that a restored database has lost is not new: its copy exists already."""
+        if not self._state.adding or StandbyPairRow.objects.filter(pk=self.bucket_id, pairing=self.pk).exists():
+            return super().save(**options)
+        with transaction.atomic():
+            admit_to_region(self.bucket.tenant_id, self.region)
+            return super().save(**options)

@@ -5,6 +5,9 @@ from __future__ import annotations
 from django.db import models
 from django.db.models.functions import Now
 
+from control.models.region import Region
+from dataplane.contracts.tenant_limits import region_refusal
+
 DEFAULT_BUCKET_LIMIT = 10_000
 """The default maximum number of buckets per tenant.
 
@@ -27,6 +30,8 @@ class Tenant(models.Model):
     bucket_limit = models.PositiveIntegerField(default=DEFAULT_BUCKET_LIMIT)
     email = models.EmailField(default="", blank=True)
     """A lowercase email address by which bucket and object ACLs can refer to the tenant."""
+    regions = models.JSONField(null=True, blank=True)
+    """The sorted names of the only regions in which the tenant may keep data, or null for all."""
     quota_bytes = models.BigIntegerField(null=True, blank=True)
     """The maximum total size of the tenant's buckets in a region.
 
@@ -50,6 +55,19 @@ class Tenant(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+    def allows(self, region: Region) -> bool:
+        return self.regions is None or not {region.name, *region.former_names}.isdisjoint(self.regions)
+
+    def require_region(self, region: Region) -> None:
+        """Raise unless the tenant may get new data in the region."""
+        if not self.allows(region):
+            raise region_refusal(region.name, self.name, self.regions or ())
+
+
+def admit_to_region(tenant_id: int, region: Region) -> None:
+    """Raise unless the tenant may get new data in the region, and keep that true until the transaction ends."""
+    Tenant.objects.select_for_update(no_key=True).get(pk=tenant_id).require_region(region)
 
 
 class DeletedName(models.Model):

@@ -44,6 +44,11 @@ BEGIN
         RAISE EXCEPTION 'Anvil % cannot read the data of this region. Install Anvil 0.5.0 or later on the node %.',
             NEW.version, NEW.node_id;
     END IF;
+    IF EXISTS (SELECT FROM control_tenant t, control_region r WHERE r.id = NEW.region_id AND NOT t.regions ? r.name)
+    THEN
+        RAISE EXCEPTION 'Anvil % ignores the regions of tenants. Install Anvil 0.5.0 or later on the node %.',
+            NEW.version, NEW.node_id;
+    END IF;
     RETURN NEW;
 END $$;
 

@@ -24,6 +24,7 @@ from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.repair.repair_status import HealthIssue, RepairStatus, StoreStatus
 from control.services.repair.repair_totals import RepairTotals
 from control.services.standbys import status as standby_status
+from control.services.tenancy import confinement
 from control.services.topology import (
     clock_skew,
     database_health,
@@ -265,7 +266,9 @@ def status() -> ClusterStatus:
         database_health.measure().problems,
         impairments,
         just_stopped,
-        bucket_problem=regional_states.problem(region) or unclaimed_buckets.problem(region),
+        bucket_problem=regional_states.problem(region)
+        or unclaimed_buckets.problem(region)
+        or confinement.problem(region),
         standby_problems=list(standby_status.problems(region)),
         webhook_problems=webhooks.problems(),
         sign_in_problems=unconfirmed_people.problems(),

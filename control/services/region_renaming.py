@@ -34,6 +34,7 @@ from control.naming import first_names, validate_region_name
 from control.services import audit
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
+from control.services.tenancy import confinement
 from control.services.topology import former_regions, regions
 from control.services.topology.node_names import name_of
 from control.services.topology.node_versions import exclude_last_release
@@ -114,6 +115,7 @@ def finish(name: str, new_name: str, *, origin: AuditOrigin) -> list[str]:
         for model in _NAMED_BY_TEXT:
             model.objects.filter(region=new_name).delete()  # They are left from a region that never had a node.
             model.objects.filter(region=name).update(region=new_name)
+        confinement.follow_renaming(name, new_name)
         for key in EncryptionKey.objects.select_for_update().filter(released_in__contains=[name]):
             key.released_in = sorted({*(key.released_in or ()), new_name} - {name})
             key.save(update_fields=["released_in"])

@@ -47,6 +47,8 @@ class Principal:
     """Whether ARNs leave out the account (the tenant), as Ceph's do."""
     rates: RateLimits | None = None
     quota_bytes: int | None = None  # The tenant's quota applies to writes outside buckets.
+    regions: tuple[str, ...] | None = None
+    """The only regions in which the tenant may keep data, or None for all."""
     credential_id: int = field(default=0, compare=False)
     """The ID of the long-term credential, or 0 if there is none. Unlike an access key, it is never reused."""
     service_account: ServiceAccount | None = None
@@ -58,6 +60,10 @@ class Principal:
         """Whether the policy of a service account or session limits the rights of the app or role."""
         account, session = self.service_account, self.session
         return (account is not None and account.has_policy) or (session is not None and session.policies is not None)
+
+    def may_store_in(self, *names: str) -> bool:
+        """Return whether the tenant may keep data in the region that has, or had, these names."""
+        return self.regions is None or any(name in self.regions for name in names)
 
     @property
     def is_administrator(self) -> bool:

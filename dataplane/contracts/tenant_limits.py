@@ -6,8 +6,11 @@ rates, for anonymous requests. None means unlimited, unless a field states other
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
+
+from dataplane.errors import InvalidArgument
 
 MAX_BURST_SECONDS: Final = 60
 """The maximum burst, in seconds of the rate. The state of a tenant that is idle for this long is discarded."""
@@ -51,3 +54,9 @@ class QuotaUsage:
 
     objects: int
     bytes: int
+
+
+def region_refusal(region: str, tenant: str, allowed: Iterable[str]) -> InvalidArgument:
+    """Return the error for new data of a tenant that is confined to other regions."""
+    reason = f"the tenant {tenant!r} may keep data only in {', '.join(allowed) or 'no region'}, not in {region}."
+    return InvalidArgument("region", region, reason)

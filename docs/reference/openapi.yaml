@@ -9567,6 +9567,15 @@ components:
             format: email
           - type: string
             maxLength: 0
+        regions:
+          type: array
+          items:
+            type: string
+            minLength: 1
+            maxLength: 63
+          nullable: true
+          description: The only regions in which the tenant may keep data, or null
+            for all.
         quota_bytes:
           type: integer
           maximum: 9223372036854775807
@@ -11287,6 +11296,14 @@ components:
             default: ''
           - type: string
             maxLength: 0
+        regions:
+          type: array
+          items:
+            type: string
+            maxLength: 63
+          nullable: true
+          description: The only regions in which the tenant may keep data, or null
+            for all.
         quota_bytes:
           type: integer
           readOnly: true
@@ -11337,6 +11354,8 @@ components:
         enabled: true
         bucket_limit: 100
         email: ops@example.com
+        regions:
+        - ''
         quota_bytes: 1099511627776
         quota_objects: null
         requests_per_second: null
@@ -11365,6 +11384,14 @@ components:
             format: email
           - type: string
             maxLength: 0
+        regions:
+          type: array
+          items:
+            type: string
+            maxLength: 63
+          nullable: true
+          description: The only regions in which the tenant may keep data, or null
+            for all.
         quota_bytes:
           type: integer
           maximum: 9223372036854775807
@@ -11421,6 +11448,8 @@ components:
         enabled: true
         bucket_limit: 100
         email: ops@example.com
+        regions:
+        - ''
         quota_bytes: 1099511627776
         quota_objects: null
         requests_per_second: null
@@ -11448,12 +11477,23 @@ components:
             default: ''
           - type: string
             maxLength: 0
+        regions:
+          type: array
+          items:
+            type: string
+            minLength: 1
+            maxLength: 63
+          nullable: true
+          description: The only regions in which the tenant may keep data, or null
+            for all.
       required:
       - name
       example:
         name: acme
         bucket_limit: 100
         email: ops@example.com
+        regions:
+        - ''
     Tier:
       type: object
       description: Unknown fields and changes of fixed settings are rejected. A response

@@ -188,6 +188,8 @@ class _Admission:
                 await end_step()
                 if wanted.region:
                     _require_own_region(call, wanted.region)
+                elif wanted.operation == "CreateBucket":
+                    _require_own_region(call, call.settings.region_for_new_bucket(principal))
                 await authorizer.allow(call)
             except Exception as error:
                 raise_domain_error(call, error)

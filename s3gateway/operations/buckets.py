@@ -134,12 +134,15 @@ async def create_bucket(call: Call) -> Response:
 
 
 async def route_new_bucket(call: Call) -> None:
-    """Raise `RemoteRegionError` if CreateBucket names another region, which must then be the one to authorize it."""
+    """Raise `RemoteRegionError` if CreateBucket belongs in another region, which must then authorize it."""
     if call.services.relay is None or not call.settings.region_endpoints or call.context.principal is None:
         return
     document = call.context.document = await _configuration(call)
     with suppress(S3Error):  # The handler raises it again, for a caller that is authorized.
-        _check_region(call, _parse_configuration(document)[0], document)
+        constraint, settings = _parse_configuration(document)[0], call.settings
+        if constraint == "" or (constraint == "us-east-1" and constraint not in settings.region_endpoints):
+            constraint = settings.region_for_new_bucket(call.context.principal)
+        _check_region(call, constraint, document)
 
 
 def _parse_configuration(document: bytes) -> tuple[str, Mapping[str, str]]:

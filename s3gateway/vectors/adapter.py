@@ -18,7 +18,7 @@ from urllib.parse import unquote
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.principals import Principal
-from dataplane.contracts.tenant_limits import Quota, Quotas
+from dataplane.contracts.tenant_limits import Quota, Quotas, region_refusal
 from dataplane.errors import DomainError, InvalidCredential, Unavailable
 from dataplane.objects.store import ObjectStore
 from dataplane.ports import Directory
@@ -53,6 +53,7 @@ _SIGNED: Final = re.compile(rb"/s3vectors/aws4_request\b")
 _OPERATION_RECORDS: Final = {name: Operation(name, "POST", ResourceScope.SERVICE, "") for name in OPERATIONS}
 """The operation records by name, for metrics and the access log."""
 _PATHS: Final = {f"/{name}".encode(): name for name in OPERATIONS if "Tag" not in name}
+_STORING: Final = ("CreateVectorBucket", "CreateIndex", "PutVectors")
 _TAG_OPERATIONS: Final = {"GET": "ListTagsForResource", "POST": "TagResource", "DELETE": "UntagResource"}
 
 
@@ -123,6 +124,8 @@ class VectorAdapter:
         parameters = VectorParameters({**await parse_document(body, flight.hold_verified), **_url_parameters(request)})
         region, reserve_quota = self._settings.region, partial(self._reserve_quota, principal)
         call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, reserve_quota)
+        if name in _STORING and not principal.may_store_in(region, *self._settings.former_regions):
+            raise region_refusal(region, principal.tenant_name, principal.regions or ())
         if name == "PutVectors":
             await self._objects.require_space()
         await flight.schedule(name, is_costly=True)

@@ -174,9 +174,10 @@ def _recreate_bucket(
         )
     keeps_destinations = saved.is_own_backup and tenant.created_at == _created(saved.tenant)
     with transaction.atomic(), open_connection(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:
-        limit = Tenant.objects.select_for_update(no_key=True).get(pk=tenant.pk).bucket_limit
-        if tenant.buckets.count() >= limit:
-            raise TooManyBuckets(limit)
+        owner = Tenant.objects.select_for_update(no_key=True).get(pk=tenant.pk)
+        owner.require_region(region)
+        if tenant.buckets.count() >= owner.bucket_limit:
+            raise TooManyBuckets(owner.bucket_limit)
         control: Connection = connections[GLOBAL_ALIAS].connection
         number = _choose_bucket_id(control, regional, saved)
         changed = {"id": number, "tenant_id": tenant.pk, "region_id": region.pk}

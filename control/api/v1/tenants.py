@@ -13,8 +13,18 @@ from control.models import Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.services.accounts import tenants
 from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
+from control.services.tenancy import confinement
 
-_FIELDS = ["id", "name", "enabled", "bucket_limit", "email", *QUOTA_FIELDS, *RATE_FIELDS, "created_at"]
+_FIELDS = ["id", "name", "enabled", "bucket_limit", "email", "regions", *QUOTA_FIELDS, *RATE_FIELDS, "created_at"]
+
+
+def _regions_field() -> serializers.ListField:
+    return serializers.ListField(
+        child=serializers.CharField(max_length=63),
+        required=False,
+        allow_null=True,
+        help_text="The only regions in which the tenant may keep data, or null for all.",
+    )
 
 
 class TenantSerializer(StrictFieldsMixin, serializers.ModelSerializer[Tenant]):
@@ -22,6 +32,7 @@ class TenantSerializer(StrictFieldsMixin, serializers.ModelSerializer[Tenant]):
     enabled = serializers.BooleanField(read_only=True)
     bucket_limit = serializers.IntegerField(default=DEFAULT_BUCKET_LIMIT)
     email = serializers.EmailField(default="", allow_blank=True)
+    regions = _regions_field()
 
     class Meta:
         model = Tenant
@@ -35,6 +46,7 @@ class TenantChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[Tena
     enabled = serializers.BooleanField(required=False)
     bucket_limit = serializers.IntegerField(required=False)
     email = serializers.EmailField(required=False, allow_blank=True)
+    regions = _regions_field()
 
     class Meta:
         model = Tenant
@@ -58,14 +70,11 @@ class TenantViewSet(viewsets.ModelViewSet[Tenant]):
     def get_serializer_class(self) -> type[serializers.BaseSerializer[Tenant]]:
         return TenantChangeSerializer if self.action == "partial_update" else TenantSerializer
 
+    @transaction.atomic
     def perform_create(self, serializer: serializers.BaseSerializer[Tenant]) -> None:
-        given = serializer.validated_data
-        serializer.instance = tenants.create(
-            given["name"],
-            bucket_limit=given["bucket_limit"],
-            email=given["email"],
-            origin=origin_of(self.request),
-        )
+        given, origin = serializer.validated_data, origin_of(self.request)
+        row = tenants.create(given["name"], bucket_limit=given["bucket_limit"], email=given["email"], origin=origin)
+        serializer.instance = confinement.set_regions(row, given.get("regions"), origin=origin)
 
     @transaction.atomic
     def perform_update(self, serializer: serializers.BaseSerializer[Tenant]) -> None:
@@ -74,6 +83,8 @@ class TenantViewSet(viewsets.ModelViewSet[Tenant]):
         for fields, setter in ((QUOTA_FIELDS, tenants.set_quota), (RATE_FIELDS, tenants.set_rates)):
             if changes := {field: given[field] for field in fields if field in given}:
                 serializer.instance = setter(serializer.instance, changes, origin=origin)
+        if "regions" in given:
+            confinement.set_regions(serializer.instance, given["regions"], origin=origin)
         serializer.instance = tenants.update(
             serializer.instance,
             enabled=given.get("enabled"),

@@ -90,7 +90,7 @@ def update(
     if email is not None:
         email = _checked_email(email)
     with _translate_duplicates(tenant.name, email or ""), transaction.atomic():
-        row = _locked(tenant)
+        row = lock(tenant)
         before = audit.snapshot(row, *_AUDITED)
         if enabled is not None and enabled != row.enabled:
             row.enabled, row.disabled_by = enabled, DisabledBy.ADMINISTRATOR
@@ -119,7 +119,7 @@ def set_rates(tenant: Tenant, changes: LimitChanges, *, origin: AuditOrigin) -> 
 def _set_limits(tenant: Tenant, changes: LimitChanges, *, action: str, origin: AuditOrigin) -> Tenant:
     limits.check(changes)
     with transaction.atomic():
-        row = _locked(tenant)
+        row = lock(tenant)
         before = audit.snapshot(row, *changes)
         if before != changes:
             for field, value in changes.items():
@@ -139,7 +139,7 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
             "others. Change that option on every node first, or disable the tenant instead."
         )
     with transaction.atomic():
-        row = _locked(tenant)
+        row = lock(tenant)
         apps, buckets = row.apps.count(), row.buckets.count()
         if apps or buckets:
             raise InUse("tenant", row.name, f"{apps} apps and {buckets} buckets")
@@ -203,7 +203,7 @@ def _checked_email(email: str) -> str:
     return email.lower()
 
 
-def _locked(tenant: Tenant) -> Tenant:
+def lock(tenant: Tenant) -> Tenant:
     """Lock and return the tenant's row. This also blocks new apps and buckets, whose foreign keys refer to it."""
     row = Tenant.objects.select_for_update().filter(pk=tenant.pk).first()
     if row is None:

@@ -59,7 +59,7 @@ def claim(
 ) -> Bucket:
     """Reserve a bucket name globally.
 
-    Raises `TooManyBuckets`, or `BucketAlreadyExists` if any tenant has the name.
+    Raises `InvalidArgument` for the region, `TooManyBuckets`, or `BucketAlreadyExists` if any tenant has the name.
     """
     after = audit.snapshot(Bucket(name=name, object_lock=object_lock), *AUDITED)
     texts = {kind.value: text for kind, text in documents.items()}
@@ -81,6 +81,7 @@ def claim(
     if claimed.region is None:
         raise InvalidArgument("region", region, "there is no such region; create it first.")
     if claimed.bucket is None:
+        claimed.tenant.require_region(claimed.region)
         raise BucketAlreadyExists(name) if claimed.is_below_limit else TooManyBuckets(claimed.tenant.bucket_limit)
     hit("control.bucket_claimed")
     return claimed.bucket

@@ -6,11 +6,13 @@ has its own snapshot, which includes what the last holder of a preceding lock di
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from django.db import connection
+from django.db.models import JSONField
 
 from control.models import Bucket, BucketPhase, OutboxKind, Region, Tenant
 from control.services.invalidations import CHANNEL
@@ -32,6 +34,10 @@ CLAIM: Final = f"""
         INSERT INTO control_bucket (name, tenant_id, region_id, object_lock, public_read, state, generation, profile)
         SELECT %(name)s, tenant.id, region.id, %(object_lock)s, false, '{BucketPhase.CREATING}', 1, ''
         FROM tenant, region, room WHERE is_left
+            AND (tenant.regions IS NULL OR EXISTS (
+                SELECT FROM jsonb_array_elements_text(tenant.regions) AS allowed
+                WHERE allowed = region.name OR region.former_names ? allowed
+            ))
         ON CONFLICT (name) DO NOTHING
         RETURNING *
     )
@@ -93,12 +99,17 @@ def _last_result(statements: str, parameters: Mapping[str, Any]) -> list[tuple[A
         return list(cursor.fetchall())
 
 
+def _decoded(field: object, value: Any) -> Any:
+    return json.loads(value) if isinstance(field, JSONField) and value is not None else value
+
+
 def _instances(row: tuple[Any, ...]) -> tuple[Bucket | None, Tenant | None, Region | None]:
     values = iter(row)
     found: list[Any] = []
     for model in _MODELS:
         names = [field.attname for field in model._meta.fields]
-        instance = model.from_db(connection.alias, names, list(islice(values, len(names))))
+        columns = zip(model._meta.fields, islice(values, len(names)), strict=True)
+        instance = model.from_db(connection.alias, names, [_decoded(field, value) for field, value in columns])
         found.append(instance if instance.pk else None)
     bucket, tenant, region = found
     if bucket is not None:

@@ -46,6 +46,8 @@ from control.services.accounts import admin_users, apps, credentials, encryption
 from control.services.buckets import bucket_documents, buckets
 from control.services.iam import groups, identity_policies, managed_policies, roles
 from control.services.origin import AuditOrigin
+from control.services.tenancy import confinement
+from control.services.topology import regions
 from dataplane.access.policy.identity import parse_identity_policy, parse_trust_policy
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.crypto.keys import KeyRing
@@ -199,6 +201,26 @@ def test_keys_that_either_side_has_revoked_stay_revoked(fork: Fork, tenant: Tena
     assert not usable["kept"].app.grants.exists()
     assert not Tenant.objects.get(name="other").enabled
     assert (listed["app acme/new"], listed["app acme/gone"]) == ("not_applied", "applied")
+
+
+def test_a_tenant_keeps_only_the_regions_that_both_sides_allow(fork: Fork, tenant: Tenant) -> None:
+    for name in ("asia", "europe"):
+        regions.create(name, **BY)
+    contested, lifted = tenants.create("contested", **BY), tenants.create("lifted", **BY)
+    confinement.set_regions(lifted, ["asia"], **BY)
+    fork.promote()
+    new_bucket(tenant, "made-meanwhile")
+    confinement.set_regions(contested, ["asia", REGION], **BY)
+    confinement.set_regions(lifted, None, **BY)
+    with fork.there():
+        confinement.set_regions(tenant, ["europe"], **BY)
+        confinement.set_regions(contested, ["asia", "europe"], **BY)
+        confinement.set_regions(lifted, ["europe"], **BY)
+
+    fork.rejoin()
+    found = dict(Tenant.objects.values_list("name", "regions"))
+    assert found == {"acme": ["europe"], "contested": ["asia"], "lifted": ["europe"]}
+    assert "confined to others: acme." in confinement.problem(REGION)
 
 
 def test_users_lose_what_either_side_has_taken(fork: Fork) -> None:

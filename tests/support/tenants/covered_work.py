@@ -23,6 +23,7 @@ REPAIR_COMMAND: Final = "repair_run"
 COMMANDS: Final = (
     *_each("tenants", "create show disable enable", "--name probe"),
     *_each("tenants", "set_quota set_rates", "--name probe --none"),
+    "tenants_set_regions --name probe --all",
     "tenants_delete --name probe",
     *_each("regions", "create show delete", "--name probe"),
     *_each("apps", "create show disable enable reset_secret", f"{_TENANT} --app-name probe"),

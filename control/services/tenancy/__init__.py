@@ -1,0 +1,1 @@
+"""Rules for a tenant as a whole, over all regions: where it may keep data, and its purge."""
