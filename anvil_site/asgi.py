@@ -1,7 +1,7 @@
 """The ASGI applications of the API port and the console port.
 
-The API port routes a request to the health endpoints, AuthZEN, the standbys' endpoint or S3, in that order. S3 receives
-every request that is not for one of the node's own endpoints.
+The API port routes a request to the health endpoints, AuthZEN, those for other regions or S3, in that order. S3
+receives every request that is not for one of the node's own endpoints.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import re
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, cast
 
@@ -21,7 +21,6 @@ from anvil_site.observability import logs
 from anvil_site.web.health import HEALTH_PATHS, MINIO_HEALTH_PATHS
 from anvil_site.web.shared_origin import isolate_from_console
 from anvil_site.web.tls_required import api_refusal, require_tls
-from dataplane.standby.channel import PATH as STANDBY_PATH
 from dataplane.telemetry import tracing
 
 EVALUATION_PATH = "/access/v1/evaluation"
@@ -41,7 +40,7 @@ def api_application(
     evaluations: ASGIApp,
     *,
     bucket_domains: Sequence[str],
-    standbys: ASGIApp | None = None,
+    for_regions: Mapping[str, ASGIApp] = {},
     console_url: Callable[[Scope], str] = lambda scope: "",
     tls_required: bool = False,
 ) -> ASGIApp:
@@ -49,7 +48,7 @@ def api_application(
 
     A signed `GET /` is ListBuckets. An unsigned one is a liveness check, or a redirect for a browser that can reach the
     console. A bucket's virtual host has no health endpoints, because its paths are object keys. If `tls_required`,
-    only the health endpoints answer plain HTTP.
+    only the health endpoints answer plain HTTP. `for_regions` has the endpoints that other regions call, by path.
     """
     suffixes = tuple(f".{domain}".encode() for domain in bucket_domains)
     gateway = isolate_from_console(gateway, suffixes)
@@ -73,8 +72,8 @@ def api_application(
             await grpc_refusal(scope, receive, send)
         elif scope["path"] == EVALUATION_PATH and scope["method"] == "POST" and not scope["query_string"]:
             await evaluations(scope, receive, send)  # No S3 operation POSTs to a key without a query string.
-        elif scope["path"] == STANDBY_PATH and scope["method"] == "POST" and not scope["query_string"] and standbys:
-            await standbys(scope, receive, send)
+        elif scope["path"] in for_regions and scope["method"] == "POST" and not scope["query_string"]:
+            await for_regions[scope["path"]](scope, receive, send)
         else:
             await gateway(scope, receive, send)
 

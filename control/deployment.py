@@ -11,11 +11,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from control.sign_in_config import SignInConfig
-from dataplane.errors import InvalidArgument
+from dataplane.errors import InvalidArgument, Unavailable
 
 if TYPE_CHECKING:
     from control.embedded_database import ClusterDatabase, EmbeddedDatabase
     from control.explanations import Explainer
+    from control.other_regions import OtherRegions
     from control.store_access import StoreAccess
     from dataplane.contracts.storage import ErasureProfile
     from dataplane.crypto.keys import KeyRing
@@ -30,6 +31,10 @@ def _no_members() -> MembershipView | None:
 
 def _no_database() -> None:
     return None
+
+
+def _no_regions() -> OtherRegions:
+    raise Unavailable("This process cannot call other regions.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +94,10 @@ class Deployment:
     """The local node's `STORAGE_CLASS_DRIVES`."""
     cluster: str = ""
     """The ID of the local node's self-managed cluster, if that uses the global database of another one."""
+    other_regions: OtherRegions | None = None
+    """A worker's access to the other regions. It is false if there are none."""
+    call_regions: Callable[[], OtherRegions] = _no_regions
+    """A function that gives a command access to the other regions, which it must close."""
 
     @property
     def key_ring(self) -> KeyRing:

@@ -28,19 +28,27 @@ class AccessQuery:
     @property
     def catalog_path(self) -> str:
         """The resource of an `s3tables` action from the bucket's name on, such as `lake/table/sales/orders`."""
-        return self.resource.partition(":bucket/")[2] if self.resource.startswith("arn:") else self.resource
+        return _catalog_path(self.resource)
 
     @property
     def bucket(self) -> str:
-        """The bucket whose access rules also apply to the request, or an empty string if there is none."""
-        from dataplane.access.policy.document import ARN_PREFIX  # noqa: PLC0415 - most commands explain nothing
+        return bucket_of(self.action, self.resource)
 
-        action = self.action.lower()
-        if action.startswith("s3tables:"):
-            return self.catalog_path.partition("/")[0]
-        if not action.startswith("s3:") or action in ("s3:createbucket", "s3:listallmybuckets"):
-            return ""
-        return self.resource.removeprefix(ARN_PREFIX).partition("/")[0]
+
+def bucket_of(action: str, resource: str) -> str:
+    """Return the bucket whose access rules also apply to a request, or an empty string if there is none."""
+    from dataplane.access.policy.document import ARN_PREFIX  # noqa: PLC0415 - most commands explain nothing
+
+    action = action.lower()
+    if action.startswith("s3tables:"):
+        return _catalog_path(resource).partition("/")[0]
+    if not action.startswith("s3:") or action in ("s3:createbucket", "s3:listallmybuckets"):
+        return ""
+    return resource.removeprefix(ARN_PREFIX).partition("/")[0]
+
+
+def _catalog_path(resource: str) -> str:
+    return resource.partition(":bucket/")[2] if resource.startswith("arn:") else resource
 
 
 class MatchedRule(NamedTuple):

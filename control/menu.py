@@ -117,6 +117,22 @@ MEMBER_MENU: Final = (
 )
 
 
+REGION_CHOICE: Final = "region"
+"""The query parameter that chooses the region of some pages, and the session key that remembers it."""
+_CHOOSABLE_PAGES: Final = ("control_indexes", "metadata_personaldbgrouprow_")
+"""The beginnings of their URL names. They change nothing, so a choice in another tab does no harm."""
+_REGIONAL_PAGES: Final = ("index", "control_cluster", "control_repair", "control_logs", "control_trace", "metadata_")
+
+
+def has_region_choice(url_name: str) -> bool:
+    return url_name.startswith(_CHOOSABLE_PAGES)
+
+
+def is_regional(url_name: str) -> bool:
+    """Return whether a page shows what one region's database has."""
+    return url_name.startswith(_REGIONAL_PAGES) or has_region_choice(url_name)
+
+
 def page_title(url: str) -> str:
     """Return the menu's title for the page at `url`, or "" if it is not in the menu."""
     return next((page.title for entry in ADMIN_MENU for page in entry.pages if page.url == url), "")

@@ -21,6 +21,8 @@ class UserTls:
 
 user_tls: ContextVar[UserTls | None] = ContextVar("user_tls", default=None)
 """The TLS of the current console request, or None. Policies apply it to the S3 requests made on the user's behalf."""
+forwarded_endpoint: ContextVar[str] = ContextVar("forwarded_endpoint", default="")
+"""The S3 URL for the user of a request that another region has forwarded, or ""."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,8 +68,8 @@ class StoreAccess:
 
 def browser_endpoint(console_host: str, access: StoreAccess) -> str:
     """Return the S3 URL for a browser: PUBLIC_API_ADDR if set, otherwise the S3 port on `console_host`."""
-    if access.public_url:
-        return access.public_url
+    if url := forwarded_endpoint.get() or access.public_url:
+        return url
     host = urlsplit(f"//{console_host}").hostname or "127.0.0.1"
     return f"{access.scheme}://{f'[{host}]' if ':' in host else host}:{access.port}"
 

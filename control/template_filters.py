@@ -1,15 +1,17 @@
-"""Filters that every console template can use without loading them. See `builtins` in the template settings."""
+"""Filters and tags that every console template has. See `builtins` in the template settings."""
 
 from __future__ import annotations
 
 import re
+from typing import Any
 
 from django import template
 from django.utils.html import conditional_escape, escape
 from django.utils.safestring import SafeString
 
-from control.menu import page_title
-from control.models import Bucket
+from control.deployment import get_deployment_or_none
+from control.menu import has_region_choice, is_regional, page_title
+from control.models import Bucket, Region
 from control.services.buckets import public_access
 from control.sizes import in_units
 
@@ -26,6 +28,26 @@ def filesizeformat(size: float | None) -> str:
 def public_through(bucket: object) -> str:
     """Name the settings that make a bucket public, or return "" if it is private or the page has no bucket."""
     return public_access.describe(public_access.sources_of(bucket)) if isinstance(bucket, Bucket) else ""
+
+
+@register.inclusion_tag("control/admin/region_scope.html", takes_context=True)
+def region_scope(context: template.Context) -> dict[str, Any]:
+    """Say which region a page shows, or that it shows all. With one region, and to members, nothing is said."""
+    deployment, request = get_deployment_or_none(), context.get("request")
+    if deployment is None or not deployment.other_regions or request is None or request.resolver_match is None:
+        return {}
+    if getattr(request.user, "is_member", True):
+        return {}
+    name, bucket = request.resolver_match.url_name or "", context.get("bucket") or context.get("object")
+    region = bucket.region.name if isinstance(bucket, Bucket) else context.get("shown_region")
+    return {
+        "is_shown": True,
+        "region": region or (deployment.regional.region if is_regional(name) else ""),
+        "is_overview": name == "index",
+        "choices": Region.objects.exclude(database_id=None)
+        if has_region_choice(name) and not request.resolver_match.kwargs
+        else (),
+    }
 
 
 @register.filter

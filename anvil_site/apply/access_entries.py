@@ -6,6 +6,7 @@ from functools import partial
 
 from django.db.models import QuerySet
 
+from anvil_site.apply.buckets import require_own_region
 from anvil_site.apply.source import Entry
 from anvil_site.apply.transaction import Run
 from control.deployment import get_deployment
@@ -55,7 +56,7 @@ def apply_entries(run: Run, app: App, entry: Entry) -> None:
                 remove(row)
             if (bucket := app.tenant.buckets.filter(name=name).first()) is None:
                 raise item.conflict(f"The tenant has no bucket {name!r}. Add it to `buckets`, or correct the name.")
-            get_deployment().regional.require(bucket.region.name)
+            require_own_region(bucket, item)
             if widens:
                 run.require_restrictions(item)
             given = bucket_access.give(

@@ -38,10 +38,11 @@ def _apply_file(options: Options, origin: AuditOrigin) -> None:
         node_claims.record(origin, node_claims.FILE, ())
         return
     from anvil_site.apply.files import apply_file  # noqa: PLC0415 - it loads the S3 gateway
+    from anvil_site.apply.inputs import read_input  # noqa: PLC0415
 
     try:
         run = apply_file(
-            options.apply_file,
+            read_input(options.apply_file),
             options,
             origin,
             is_unattended=is_in_use([each.name for each in options.default_buckets]),

@@ -45,7 +45,7 @@ def apply_bucket(run: Run, tenant: Tenant, name: str, entry: Entry) -> Fields:
     if run.repeats(entry) and bucket.region.name != regional.region:
         run.warn(entry, f"The bucket has gone to {bucket.region.name!r}, so its settings were not compared.")
         return {}
-    regional.require(bucket.region.name)
+    require_own_region(bucket, entry)
     with run.step(entry):
         if quota := run.limits(fields, bucket, QUOTA_FIELDS):
             buckets.set_quota(bucket, quota, origin=origin)
@@ -54,6 +54,16 @@ def apply_bucket(run: Run, tenant: Tenant, name: str, entry: Entry) -> Fields:
             _apply_own_setting(run, bucket, setting, fields[setting])
             run.declare(setting, bucket)
     return fields
+
+
+def require_own_region(bucket: Bucket, entry: Entry) -> None:
+    regional = get_deployment().regional
+    if (region := bucket.region.name) != regional.region:
+        raise entry.conflict(
+            f"The bucket {bucket.name!r} is in the region {region!r}, and this run covers {regional.region!r}. Put it "
+            f"into a file for that region, and apply that with `anvil apply --region {region}`."
+        )
+    regional.check_database()
 
 
 def _apply_own_setting(run: Run, bucket: Bucket, name: str, field: Entry) -> None:

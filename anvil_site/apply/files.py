@@ -6,14 +6,12 @@ a file is checked by the same code that applies it, against the state that its e
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Final
 
-from anvil.s3.text_files import read_text_file
 from anvil_site.apply import cautions, node_claims
 from anvil_site.apply.gateway import SettingsGateway
+from anvil_site.apply.inputs import Input
 from anvil_site.apply.pruning import AccessReview, is_unrelated
 from anvil_site.apply.revocations import SecretGuard
 from anvil_site.apply.source import Entry, Mistake, StateConflict, parse
@@ -28,7 +26,6 @@ from dataplane.errors import DomainError
 FORMAT: Final = 1
 _MAX_REPORTED: Final = 50
 _MAX_NAME_CHARACTERS: Final = 500
-_DESCRIPTOR: Final = re.compile(r"-|/dev/stdin|/(dev|proc/\w+)/fd/\d+")
 
 
 class InvalidFile(DomainError):
@@ -39,7 +36,7 @@ class InvalidFile(DomainError):
 
 
 def apply_file(
-    path: Path,
+    source: Input,
     options: Options,
     origin: AuditOrigin,
     *,
@@ -48,22 +45,22 @@ def apply_file(
     name: str = "",
     is_unattended: bool = False,
 ) -> Run:
-    """Apply the file, or standard input for `-`, and return the run. Raises `InvalidFile` or `UnreadableText`.
+    """Apply the file, and return the run. Raises `InvalidFile`.
 
     By default, the run prunes unless that would rest on a guess. `name` identifies the file in place of its path.
     A run that `is_unattended` leaves out the settings that the live state refuses, and those that would restore
     ended access. They remain in its `mistakes`, and in the cluster's status until a run has none.
     """
-    label = "standard input" if str(path) == "-" else str(path)
     try:
-        tenants, names, is_certain = _read(path, name, prune=prune, is_start=origin.is_node)
+        tenants, names, is_certain = _read(source, name, prune=prune, is_start=origin.is_node)
     except Mistake as mistake:
-        raise InvalidFile(label, [mistake]) from None
-    guesses_path = not (prune or origin.is_node) and _location(path) in names
+        raise InvalidFile(source.label, [mistake]) from None
+    guesses_path = not (prune or origin.is_node) and source.location in names
     gateway, secrets = SettingsGateway(options, origin.actor), SecretGuard()
 
     def attempt(withheld: frozenset[str]) -> Run:
-        run = Run(origin, gateway, path.parent, secrets, prunes=bool(names) and prune is not False, withheld=withheld)
+        prunes = bool(names) and prune is not False
+        run = Run(origin, gateway, source.secrets, secrets, prunes=prunes, withheld=withheld)
         with both_databases():
             lock_provisioning()
             review = AccessReview(run, tenants, names, is_certain=is_certain, guesses_path=guesses_path)
@@ -90,7 +87,7 @@ def apply_file(
     if not dry_run:
         secrets.save_suspected()
     if mistakes := fatal(run):
-        raise InvalidFile(label, mistakes)
+        raise InvalidFile(source.label, mistakes)
     if not names and any(each.action == "unlisted" for each in run.findings):
         run.warn(tenants, "Access that leaves this input keeps working. To end it in future, add `name: NAME`.")
     if not dry_run:
@@ -98,14 +95,9 @@ def apply_file(
     return run
 
 
-def _location(path: Path) -> str:
-    """The file's own link is not followed, because that of a Kubernetes ConfigMap changes with every update."""
-    return str(path.parent.resolve() / path.name)
-
-
-def _read(path: Path, alias: str, *, prune: bool | None, is_start: bool) -> tuple[Entry, list[str], bool]:
+def _read(source: Input, alias: str, *, prune: bool | None, is_start: bool) -> tuple[Entry, list[str], bool]:
     """Return the file's tenants, the names under which its earlier runs may be recorded, and whether they are its."""
-    root = parse(read_text_file(path))
+    root = parse(source.text)
     fields = root.fields(("version", "name", "tenants"), ("tenants",))
     if (version := fields.get("version")) and version.integer() != FORMAT:
         raise version.mistake(f"This version of Anvil reads the format {FORMAT}.")
@@ -116,8 +108,7 @@ def _read(path: Path, alias: str, *, prune: bool | None, is_start: bool) -> tupl
         raise (name or root).mistake(f"Use 1 to {_MAX_NAME_CHARACTERS} characters, other than {node_claims.BUCKETS}.")
     tenants.mapping()
     is_certain = bool(names or prune)
-    if not (alias or _DESCRIPTOR.fullmatch(str(path))):
-        location = _location(path)
+    if not alias and (location := source.location):
         if prune is not None or is_start or not is_unrelated(location, tenants):
             names.append(location)
         elif not names:

@@ -23,7 +23,7 @@ def apply_keys(run: Run, app: App, entry: Entry) -> None:
         with run.step(item):
             fields = item.fields(("access_key", "secret_key", "enabled"), ("access_key",), has_secrets=True)
             name = fields["access_key"]
-            access_key = name.text() if name.is_scalar else name.secret(run.directory)
+            access_key = name.text() if name.is_scalar else name.secret(run.sources)
             if access_key in seen:
                 raise item.mistake(f"The access key {access_key!r} is listed twice.")
             seen.add(access_key)
@@ -35,7 +35,7 @@ def apply_keys(run: Run, app: App, entry: Entry) -> None:
 
 
 def _apply_key(run: Run, app: App, access_key: str, entry: Entry, fields: dict[str, Entry]) -> None:
-    secret = fields["secret_key"].secret(run.directory) if "secret_key" in fields else None
+    secret = fields["secret_key"].secret(run.sources) if "secret_key" in fields else None
     key = app.credentials.filter(access_key=access_key, service_account=False).first()
     has_new_secret = is_revoked = False
     if key is None:

@@ -6,16 +6,15 @@ A value gets its type from its place in the file and not from YAML's rules, so `
 from __future__ import annotations
 
 import difflib
-import os
 import re
 from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 import yaml
 
-from anvil.s3.text_files import UnreadableText, read_text_file
+from anvil.s3.text_files import UnreadableText
 from dataplane.runtime.sizes import parse_size
 
 _MAX_NODES: Final = 1_000_000
@@ -36,6 +35,19 @@ class Mistake(Exception):
 
 class StateConflict(Mistake):
     """A setting is refused in the deployment's present state, which can happen without any change to the file."""
+
+
+class SecretSources(Protocol):
+    """The variables and files of whoever applies a file."""
+
+    @property
+    def directory(self) -> Path:
+        """The directory to which the paths of secrets are relative."""
+
+    def variable(self, name: str) -> str | None: ...
+
+    def file(self, name: str) -> str:
+        """Return a file's content. Raises `UnreadableText`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,23 +175,23 @@ class Entry:
             return self.text()
         return self.integer() if _INTEGER.fullmatch(self.text()) else _BOOLEANS.get(self.text(), self.text())
 
-    def secret(self, directory: Path) -> str:
-        """Return the content of the file or variable that the entry names. A file is relative to `directory`."""
+    def secret(self, secrets: SecretSources) -> str:
+        """Return the content of the file or variable that the entry names."""
         sources = {} if self.is_scalar else self.fields(("env", "file"), has_secrets=True)
         if len(sources) != 1:
             raise self.mistake("Keep the secret out of this file: write `{env: VARIABLE}` or `{file: PATH}`.")
         [(kind, source)] = sources.items()
         if kind == "env":
             name = f"The variable {source.text()}"
-            if (value := os.environ.get(source.text())) is None:
+            if (value := secrets.variable(source.text())) is None:
                 if _VARIABLE.fullmatch(source.text()):
                     raise self.mistake(f"{name} is not set.")
                 # A shell may have replaced the name with the secret.
                 raise self.mistake("The variable is not set. Write its name without `$`, and not its value.")
         else:
-            name = f"The file {(path := directory / source.text())}"
+            name = f"The file {secrets.directory / source.text()}"
             try:
-                value = read_text_file(path.absolute(), secret=True)
+                value = secrets.file(source.text())
             except UnreadableText as error:
                 raise self.mistake(str(error)) from None
         if not value.strip():

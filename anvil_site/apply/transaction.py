@@ -6,7 +6,6 @@ import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from django.db import transaction
@@ -15,7 +14,7 @@ from django.db.models import Model
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.apply import revocations
 from anvil_site.apply.gateway import SettingsGateway
-from anvil_site.apply.source import Entry, Mistake
+from anvil_site.apply.source import Entry, Mistake, SecretSources
 from control.services.accounts.revoked_secrets import SecretHolder
 from control.services.names.applied_access import digest
 from control.services.origin import AuditOrigin
@@ -74,8 +73,7 @@ def may_allow_more(before: str, after: str) -> bool:
 class Run:
     origin: AuditOrigin
     gateway: SettingsGateway
-    directory: Path
-    """The directory to which the paths of secrets are relative."""
+    sources: SecretSources
     secrets: revocations.SecretGuard
     prunes: bool = True
     withheld: frozenset[str] = frozenset()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from typing import Any
 
@@ -21,11 +20,11 @@ def apply_webhook(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
     origin, key_ring = run.origin, get_deployment().key_ring
     webhook = tenant.webhooks.filter(name=name).first()
     url = credential = None
-    if (field := fields.get("url")) and not (webhook and _is_left_out(field, webhook)):
-        url = field.text() if field.is_scalar else field.secret(run.directory)
+    if (field := fields.get("url")) and not (webhook and _is_left_out(run, field, webhook)):
+        url = field.text() if field.is_scalar else field.secret(run.sources)
     if field := fields.get("credential"):
-        credential = "" if field.is_null else field.secret(run.directory)
-    secret = fields["secret"].secret(run.directory) if "secret" in fields else ""
+        credential = "" if field.is_null else field.secret(run.sources)
+    secret = fields["secret"].secret(run.sources) if "secret" in fields else ""
     # For a webhook with a secret, the record of revoked secrets decides.
     run.guard_access(entry, "the webhook", widens=webhook is None and not secret)
     if webhook is None:
@@ -87,7 +86,7 @@ def _url_variable(webhook: Webhook) -> str:
     return re.sub(r"[^A-Z0-9]", "_", f"WEBHOOK_URL_{webhook}{suffix}".upper())
 
 
-def _is_left_out(url: Entry, webhook: Webhook) -> bool:
+def _is_left_out(run: Run, url: Entry, webhook: Webhook) -> bool:
     """Return whether the URL is still as described. It then stays as it is, like any secret that a file leaves out."""
     variable = _url_variable(webhook)
-    return variable not in os.environ and url.json_value() == {"env": variable}
+    return run.sources.variable(variable) is None and url.json_value() == {"env": variable}

@@ -170,7 +170,7 @@ def _note(request: SimulatedRequest, action: S3Action, region: str) -> str:
         return "The object is a link. A read also needs access to its target."
     if bucket is None or bucket.region == region or not action.concerns_object:
         return ""
-    return f"The object's owner, ACL and tags were not checked. To include them, ask a node of {bucket.region}."
+    return f"The object's owner, ACL and tags were not checked. Only the region {bucket.region} has them."
 
 
 def _explain_table(

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from anvil_site.node.processes.running_node import RunningNode
     from control.deployment import Deployment
     from control.explanations import AccessQuery, Explanation
+    from control.other_regions import OtherRegions
     from dataplane.crypto.keys import KeyRing
     from gossip.view import MembershipView
 
@@ -202,7 +203,19 @@ def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Dep
         global_report=_reports(options.global_database_replica_url),
         sign_in=sign_in_config(options),
         cluster=guest_cluster(),
+        call_regions=lambda: _region_client(options.region),
     )
+
+
+def _region_client(region: str) -> OtherRegions:
+    from anvil_site.node.command_keys import require_server_keys  # noqa: PLC0415 - few commands call another region
+    from anvil_site.region_calls.client import RegionCallClient  # noqa: PLC0415
+    from control.services.topology import regions  # noqa: PLC0415
+    from s3gateway.settings import GatewaySettings  # noqa: PLC0415
+
+    endpoints, outdated = regions.endpoints(exclude=region), regions.outdated()
+    settings = GatewaySettings(region, region_endpoints=endpoints, outdated_regions=outdated)
+    return RegionCallClient(settings, require_server_keys())
 
 
 def _database_check(options: Options) -> Callable[[], None]:

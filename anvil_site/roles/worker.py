@@ -67,6 +67,8 @@ from anvil_site.node.processes.process_setup import notify_ready, open_files_lim
 from anvil_site.node.processes.resource_monitor import ResourceMonitor
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability import logs
+from anvil_site.region_calls.client import PATH as CALLS_PATH
+from anvil_site.region_calls.endpoint import RegionCallEndpoint
 from anvil_site.roles.pod_succession import SuccessionCheck
 from anvil_site.roles.worker_monitoring import open_monitoring
 from anvil_site.tls.reloading import CertificateReloader, SharedCertificate
@@ -90,6 +92,7 @@ from control.directory.lookups import DjangoDirectory
 from control.iam.dispatcher import DjangoAccounts
 from control.relations.adapter import DjangoPermissions, DjangoRelations
 from control.services.auth_event_writer import AuthEventWriter
+from control.store_access import StoreAccess
 from dataplane.contracts.minio_admin import MinioMonitoring
 from dataplane.crypto.keys import KeyRing
 from dataplane.jobs.redundancy.client_load import ClientLoadReporter
@@ -109,6 +112,7 @@ from dataplane.runtime.parsed_documents import PARSED_DOCUMENTS
 from dataplane.search.semantic import SemanticSearchService
 from dataplane.search.service import SearchService
 from dataplane.search.vectors.store import VectorStore
+from dataplane.standby.channel import PATH as STANDBY_PATH
 from dataplane.tasks.periodic import run_periodically
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry.metric_values import flush_periodically
@@ -159,7 +163,7 @@ async def serve(
         health, metrics, minio, node_calls = await stack.enter_async_context(opening)
         s3 = _open_gateway(options, node, engine, directory, watches=watches, forwarding=forwarding, monitoring=minio)
         gateway = await stack.enter_async_context(s3)
-        install(replace(get_deployment(), store=store_access(gateway, node, options), metrics=metrics.render))
+        _install_services(store_access(gateway, node, options), metrics.render, forwarding)
         membership.subscribe(engine.set_peers)
         if options.cluster_secret is not None:
             following = follow_feed(feed_path(node.socket_dir), membership.show, listener.receive_message)
@@ -168,7 +172,7 @@ async def serve(
         stack.callback(relations.close)
         assert options.jwt_secret is not None  # The secret is either configured or generated.
         callers = CallAuthenticator(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
-        api = _api(options, node, health, gateway, AuthZenApplication(relations, callers), engine=engine)
+        api = _api(options, node, health, gateway, AuthZenApplication(relations, callers), own=(engine, settings))
         limits = _limits(options)
         grpc = await stack.enter_async_context(
             _open_grpc(
@@ -186,7 +190,7 @@ async def serve(
         grpc.bridge.may_acknowledge = _acknowledgement_check(node)
         calls = TlsOnlyCalls(grpc.bridge) if _requires_tls(options, node) else grpc.bridge
         tls = None if certificate is None else TlsSettings(certificate.context, limits)
-        refusal = _api(options, node, health, gateway.refuse, gateway.refuse, engine=None)
+        refusal = _api(options, node, health, gateway.refuse, gateway.refuse, own=None)
         servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, refusal), tls, node=node)
         if (cluster_fd := arguments.cluster_fd) is not None:
             peers = peer_application(engine.secrets, node, engine.own_stores)
@@ -200,6 +204,11 @@ async def _open_databases(options: Options, node: RunningNode) -> None:
     install_deployment(options)
     limit_orm_pools(options)
     await join_link(options, node)
+
+
+def _install_services(store: StoreAccess, metrics: Callable[[], bytes], forwarding: Forwarding) -> None:
+    """Give the console and the REST API what only a worker has."""
+    install(replace(get_deployment(), store=store, metrics=metrics, other_regions=forwarding.calls))
 
 
 def _requires_tls(options: Options, node: RunningNode) -> bool:
@@ -549,8 +558,14 @@ def _api(
     gateway: ASGIApp,
     evaluations: ASGIApp,
     *,
-    engine: Engine | None,
+    own: tuple[Engine, GatewaySettings] | None,
 ) -> ASGIApp:
+    """Return the application of the API port. Only one that has its `own` services answers other regions."""
+    for_regions: dict[str, ASGIApp] = {}
+    if own is not None:
+        engine, settings = own
+        for_regions[STANDBY_PATH] = StandbyEndpoint(options, engine)
+        for_regions[CALLS_PATH] = RegionCallEndpoint(settings, options.secret_keys)
     domains = (*options.s3_domains, *options.s3_website_domains)
     console = ConsoleAddress(
         node.api_address, node.admin_address, options.admin_allowed_hosts, options.admin_trusted_origins, node.scheme
@@ -559,7 +574,7 @@ def _api(
         health,
         gateway,
         evaluations,
-        standbys=None if engine is None else StandbyEndpoint(options, engine),
+        for_regions=for_regions,
         bucket_domains=domains,
         console_url=console.url_for,
         tls_required=_requires_tls(options, node),

@@ -49,6 +49,7 @@ MIDDLEWARE = [
     "control.time_zones.TimeZoneMiddleware",
     "control.sign_in.submissions.SubmissionGate",
     "control.sign_in.member_gate.MemberGate",
+    "anvil_site.region_calls.middleware.RegionForwarder",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
 
@@ -81,3 +82,4 @@ USE_TZ = True
 FORMAT_MODULE_PATH = ["anvil_site.formats"]
 
 # static_files.py serves these from the installed packages, so collectstatic is not needed.
+STORAGES = {"staticfiles": {"BACKEND": "anvil_site.web.static_files.PrefixedStorage"}}

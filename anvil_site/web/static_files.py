@@ -9,12 +9,22 @@ import asyncio
 
 from django.conf import settings
 from django.contrib.staticfiles import finders
+from django.contrib.staticfiles.storage import StaticFilesStorage
+from django.urls import get_script_prefix
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 from whitenoise import WhiteNoise
 
 _CHUNK_BYTES = 256 * 1024
 _MAX_AGE_SECONDS = 3600
+
+
+class PrefixedStorage(StaticFilesStorage):
+    """Names static files below the path prefix of the request, which may have come through another region's console."""
+
+    @property
+    def base_url(self) -> str:
+        return f"{get_script_prefix()}static/"
 
 
 class StaticFiles:

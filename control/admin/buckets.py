@@ -1,4 +1,4 @@
-"""Console pages for buckets, including the usage of those in this node's region."""
+"""Console pages for buckets. A page that needs a bucket's regional database runs in that region."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 from django import forms
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path, reverse
@@ -30,7 +30,7 @@ from control.admin.tables.views import table_urls
 from control.admin.tenancy import tenant_of
 from control.admin.usage import SizeField, attach_usage, format_with_quota, usage_of
 from control.deployment import get_deployment
-from control.models import Bucket, BucketPhase
+from control.models import Bucket, BucketPhase, Node, NodeState
 from control.models.bucket import BucketCompression
 from control.relations import bucket_relations
 from control.services.accounts import limits
@@ -73,10 +73,9 @@ class BucketAddForm(ServiceForm):
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
         field: Any = self.fields["region"]
-        local = field.queryset.filter(name=get_deployment().regional.region)
-        if field.queryset.count() > 1:
-            field.help_text = "To create a bucket in another region, use the console of a node in that region."
-        field.queryset, field.initial = local, local.first()
+        local = Q(name=get_deployment().regional.region)
+        served = Q(pk__in=Node.objects.exclude(state=NodeState.REMOVED).values("region"))
+        field.queryset, field.initial = field.queryset.filter(local | served), field.queryset.filter(local).first()
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Bucket:
         quota = {field: given[field] for field in limits.QUOTA_FIELDS}

@@ -23,6 +23,8 @@ class CommandInfo(NamedTuple):
     """Whether the command can end access. It then succeeds only once all regions have the change."""
     works_in_cuts: bool | None = None
     """Whether the command may use the region's copy of the global database. The default is `read_only`."""
+    any_region: bool = False
+    """Whether the command runs in the region whose database it needs, which is that of `--bucket` by default."""
     parse_early: bool = True
     """Whether the arguments of an Anvil command can be parsed before Django is set up."""
     starts_node: bool = False
@@ -40,7 +42,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "access_list": CommandInfo("admin access list", target="--bucket", read_only=True),
     "access_remove": CommandInfo("admin access remove", target="--bucket", revokes=True),
     "anvil_serve": CommandInfo("serve", database=False, starts_node=True),
-    "apply": CommandInfo("apply", revokes=True),
+    "apply": CommandInfo("apply", revokes=True, any_region=True),
     "apps_create": CommandInfo("admin apps create", target="--app-name"),
     "apps_delete": CommandInfo("admin apps delete", target="--app-name", revokes=True),
     "apps_disable": CommandInfo("admin apps disable", target="--app-name", revokes=True, works_in_cuts=True),
@@ -54,18 +56,18 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "backup_restore": CommandInfo("backup restore"),
     "backup_schedule": CommandInfo("backup schedule"),
     "backup_verify": CommandInfo("backup verify", database=False, database_flag="--repair"),
-    "buckets_create": CommandInfo("admin buckets create", target="--bucket"),
-    "buckets_delete": CommandInfo("admin buckets delete", target="--bucket"),
+    "buckets_create": CommandInfo("admin buckets create", target="--bucket", any_region=True),
+    "buckets_delete": CommandInfo("admin buckets delete", target="--bucket", any_region=True),
     "buckets_list": CommandInfo("admin buckets list", read_only=True),
-    "buckets_list_unclaimed": CommandInfo("admin buckets list-unclaimed", read_only=True),
-    "buckets_move": CommandInfo("admin buckets move", target="--bucket"),
-    "buckets_reclaim": CommandInfo("admin buckets reclaim", target="--bucket"),
+    "buckets_list_unclaimed": CommandInfo("admin buckets list-unclaimed", read_only=True, any_region=True),
+    "buckets_move": CommandInfo("admin buckets move", target="--bucket", any_region=True),
+    "buckets_reclaim": CommandInfo("admin buckets reclaim", target="--bucket", any_region=True),
     "buckets_set_compression": CommandInfo("admin buckets set-compression", target="--bucket"),
     "buckets_set_profile": CommandInfo("admin buckets set-profile", target="--bucket"),
     "buckets_set_public_access": CommandInfo("admin buckets set-public-access", target="--bucket", revokes=True),
     "buckets_set_quota": CommandInfo("admin buckets set-quota", target="--bucket"),
     "buckets_set_relations": CommandInfo("admin buckets set-relations", target="--bucket", revokes=True),
-    "buckets_show": CommandInfo("admin buckets show", target="--bucket", read_only=True),
+    "buckets_show": CommandInfo("admin buckets show", target="--bucket", read_only=True, any_region=True),
     "cluster_init": CommandInfo("cluster init", database=False, starts_node=True),
     "cluster_join": CommandInfo("cluster join", database=False, starts_node=True),
     "cluster_list_tokens": CommandInfo("cluster list-tokens", read_only=True),
@@ -90,7 +92,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "credentials_show": CommandInfo("admin credentials show", target="--client-id", read_only=True),
     "database_upgrade": CommandInfo("database upgrade", database=False),
     "debug_bundle": CommandInfo("debug bundle", works_in_cuts=True),
-    "describe": CommandInfo("describe", read_only=True),
+    "describe": CommandInfo("describe", read_only=True, any_region=True),
     "export": CommandInfo("export", database=False, keeps_root=True),
     "healthcheck": CommandInfo("healthcheck", database=False),
     "import_accept": CommandInfo("import accept", database=False),
@@ -117,7 +119,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "pod_start": CommandInfo("pod start", database=False, starts_node=True),
     "pod_stop": CommandInfo("pod stop", database=False, opens_database=True),
     "policies_check": CommandInfo("policy check", works_in_cuts=True),
-    "policies_explain": CommandInfo("policy explain", works_in_cuts=True),
+    "policies_explain": CommandInfo("policy explain", works_in_cuts=True, any_region=True),
     "policies_grant": CommandInfo("admin grants create", target="--app-name"),
     "policies_list": CommandInfo("admin grants list", target="--app-name", read_only=True),
     "policies_revoke": CommandInfo("admin grants delete", target="--app-name", revokes=True),
@@ -149,20 +151,24 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "repair_resume": CommandInfo("repair resume"),
     "repair_run": CommandInfo("repair run", parse_early=False, works_in_cuts=True),
     "repair_status": CommandInfo("repair status", works_in_cuts=True),
-    "replication_start": CommandInfo("admin replication start", target="--bucket"),
-    "replication_status": CommandInfo("admin replication status", target="--bucket", works_in_cuts=True),
+    "replication_start": CommandInfo("admin replication start", target="--bucket", any_region=True),
+    "replication_status": CommandInfo(
+        "admin replication status", target="--bucket", works_in_cuts=True, any_region=True
+    ),
     "search": CommandInfo("search", database=False),
     "server": CommandInfo("server", database=False, starts_node=True, keeps_root=True),
     "server_key_status": CommandInfo("admin server-key status", read_only=True, works_in_cuts=False),
     "server_key_wrap": CommandInfo("admin server-key wrap", database=False),
     "smoke": CommandInfo("smoke"),
     "speedtest": CommandInfo("speedtest"),
-    "standbys_add": CommandInfo("admin standbys add", target="--bucket"),
-    "standbys_list": CommandInfo("admin standbys list", read_only=True),
-    "standbys_list_returned": CommandInfo("admin standbys list-returned", target="--bucket", read_only=True),
+    "standbys_add": CommandInfo("admin standbys add", target="--bucket", any_region=True),
+    "standbys_list": CommandInfo("admin standbys list", read_only=True, any_region=True),
+    "standbys_list_returned": CommandInfo(
+        "admin standbys list-returned", target="--bucket", read_only=True, any_region=True
+    ),
     "standbys_remove": CommandInfo("admin standbys remove", target="--bucket"),
-    "standbys_switch": CommandInfo("admin standbys switch", target="--bucket"),
-    "statistics_show": CommandInfo("admin statistics show", read_only=True),
+    "standbys_switch": CommandInfo("admin standbys switch", target="--bucket", any_region=True),
+    "statistics_show": CommandInfo("admin statistics show", read_only=True, any_region=True),
     "stores_list": CommandInfo("admin stores list", read_only=True),
     "stores_remove": CommandInfo("admin stores remove", target="--number"),
     "stores_replace": CommandInfo("admin stores replace", works_in_cuts=True),

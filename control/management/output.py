@@ -27,6 +27,8 @@ from dataplane.errors import BadInput, DomainError
 EXIT_FAILURE = 1
 EXIT_USAGE = 2
 _DELIVERY_SECONDS = 10.0
+_CALLER = "forwarded_by"
+"""The option with the system user who has started a command in another region."""
 MAX_LIST_LIMIT = 100_000
 """The maximum number of rows that one list command can return."""
 
@@ -41,6 +43,8 @@ class ControlCommand(AnvilCommand, ABC):
 
     modifies_state = False
     """Whether the command modifies state. If so, it accepts --reason and --request-id for the audit trail."""
+    answers_without_region = False
+    """Whether a command with `any_region` runs here if the other region is unavailable."""
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--format", choices=("table", "json", "jsonl"), default="table", help="default: table")
@@ -59,8 +63,9 @@ class ControlCommand(AnvilCommand, ABC):
     def handle(self, *_: Any, **options: Any) -> None:
         self._format = options["format"]
         try:
-            self.run(**options)
-            self._report_regions()
+            if not self._run_elsewhere(options):
+                self.run(**options)
+                self._report_regions()
         except BadInput as error:
             raise CommandError(str(error), returncode=EXIT_USAGE) from error
         except DomainError as error:
@@ -71,9 +76,31 @@ class ControlCommand(AnvilCommand, ABC):
         except (OperationalError, InterfaceError) as error:
             raise CommandError(f"The database is unreachable: {error}".strip(), returncode=EXIT_FAILURE) from error
 
+    def other_region(self, options: Mapping[str, Any]) -> str | None:
+        """Return the region that must run a command with `any_region`, or None if it is this node's."""
+        from control.management.forwarding import region_of  # noqa: PLC0415 - has models
+
+        return region_of(options["bucket"])
+
+    def portable(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the options for another region. They must be JSON, and name nothing on this machine."""
+        return dict(options)
+
+    def _run_elsewhere(self, options: Mapping[str, Any]) -> bool:
+        if not self._info.any_region or _CALLER in options or (region := self.other_region(options)) is None:
+            return False
+        from control.management.forwarding import forward  # noqa: PLC0415 - has models
+
+        sent = self.portable(options) | {_CALLER: _system_user()}
+        return forward(self, self._name, region, sent, is_optional=self.answers_without_region)
+
+    @property
+    def _name(self) -> str:
+        return type(self).__module__.rpartition(".")[2]
+
     @property
     def _info(self) -> CommandInfo:
-        return COMMAND_TABLE[type(self).__module__.rpartition(".")[2]]
+        return COMMAND_TABLE[self._name]
 
     def _report_regions(self) -> None:
         """Say if the command has used the region's copy, and fail if a revocation has not reached every region."""
@@ -96,7 +123,9 @@ class ControlCommand(AnvilCommand, ABC):
             raise CommandError(" ".join(["The change is saved.", *map(str, unreached)]), returncode=EXIT_FAILURE)
 
     def origin(self, options: Mapping[str, Any]) -> AuditOrigin:
-        return AuditOrigin(f"command:{_system_user()}", options["reason"], options["request_id"])
+        return AuditOrigin(
+            f"command:{options.get(_CALLER) or _system_user()}", options["reason"], options["request_id"]
+        )
 
     def show(self, row: Row) -> None:
         """Print one record as a JSON object or as a table of its fields."""

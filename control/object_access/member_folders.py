@@ -6,6 +6,7 @@ The member's permissions suggest candidates, and the gateway decides each one by
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from http import HTTPStatus
 from typing import Final
 
@@ -16,6 +17,7 @@ from control.directory.identities import app_principal, credential_principal
 from control.models import AdminUser, Bucket, BucketDocument, BucketPhase
 from control.object_access.client import BucketClient, GatewayError
 from dataplane.access.folder_hints import candidate_folders, might_write
+from dataplane.access.policy.document import Policy
 from dataplane.access.policy.identity import NO_POLICY
 from dataplane.access.policy.parse import parse_policy
 from dataplane.contracts.buckets import DocumentKind
@@ -31,7 +33,7 @@ def tenant_buckets(member: AdminUser) -> QuerySet[Bucket]:
     """Return all buckets of the member's tenant, with the documents that `MemberFolders` reads."""
     documents = BucketDocument.objects.filter(kind__in=(DocumentKind.POLICY, *_OTHER_RULES))
     rows = Bucket.objects.filter(tenant=member.tenant).exclude(state=BucketPhase.CREATING)
-    return rows.select_related("tenant").prefetch_related(Prefetch("documents", documents)).order_by("name")
+    return rows.select_related("tenant", "region").prefetch_related(Prefetch("documents", documents)).order_by("name")
 
 
 def member_principal(member: AdminUser) -> Principal:
@@ -41,19 +43,29 @@ def member_principal(member: AdminUser) -> Principal:
     return app_principal(member.app, "", accountless_tenant=get_deployment().accountless_tenant)
 
 
+def may_have_folders(member: AdminUser, bucket: Bucket) -> bool:
+    """Return whether any rule could let the member list a folder. This sends no request."""
+    policy, has_other_rules = _rules_of(bucket)
+    return has_other_rules or bool(candidate_folders(member_principal(member), bucket.name, policy))
+
+
+def _rules_of(bucket: Bucket) -> tuple[Policy, bool]:
+    """Return the bucket's policy, and whether it has other rules that can give access."""
+    documents = {document.kind: document.text for document in bucket.documents.all()}
+    policy = NO_POLICY
+    if (text := documents.get(DocumentKind.POLICY)) is not None:
+        with suppress(MalformedPolicy):  # The gateway denies everything in this bucket.
+            policy = parse_policy(text, bucket.name, accountless=True)
+    return policy, any(kind in documents for kind in _OTHER_RULES)
+
+
 class MemberFolders:
     """A member's access to one bucket. `objects` must sign its requests as that member."""
 
     def __init__(self, principal: Principal, bucket: Bucket, objects: BucketClient) -> None:
         self._principal = principal
         self._objects = objects
-        documents = {document.kind: document.text for document in bucket.documents.all()}
-        self._has_other_rules = any(kind in documents for kind in _OTHER_RULES)
-        text = documents.get(DocumentKind.POLICY)
-        try:
-            self._policy = NO_POLICY if text is None else parse_policy(text, bucket.name, accountless=True)
-        except MalformedPolicy:
-            self._policy = NO_POLICY  # The gateway denies everything in this bucket.
+        self._policy, self._has_other_rules = _rules_of(bucket)
 
     def listable(self, below: str = "") -> Iterator[str]:
         """Yield the topmost prefixes that start with `below` and can be listed. "" stands for the whole bucket.

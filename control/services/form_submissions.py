@@ -25,6 +25,18 @@ RESULT_LIFETIME: Final = timedelta(minutes=5)
 MAX_WAIT: Final = timedelta(seconds=45)
 """How long after its start a submission is waited for. Proxies commonly give up after a minute."""
 _POLL_SECONDS: Final = 0.05
+_CALL_PREFIX: Final = "call:"
+
+
+def is_first_call(call_id: str, remembered: timedelta) -> bool:
+    """Record a call from another region, and return whether no region has had it within the time `remembered`."""
+    rows = FormSubmission.objects
+    rows.filter(digest__startswith=_CALL_PREFIX, updated_at__lt=Now() - remembered).delete()
+    try:
+        rows.create(digest=_CALL_PREFIX + call_id, is_finished=True)
+    except IntegrityError:
+        return False
+    return True
 
 
 class Outcome(NamedTuple):

@@ -107,6 +107,12 @@ class SubmissionRecorder(MiddlewareMixin):
         return redirect
 
 
+def allow_repetition(request: HttpRequest) -> None:
+    """Let the request's form be sent again, because it has not reached its view."""
+    if (submission := vars(request).pop("anvil_submission", None)) is not None:
+        submission.forget()
+
+
 def _repeat(request: HttpRequest, submission: Submission, outcome: Outcome) -> HttpResponse:
     result = _result_of(outcome)
     if result is not None and outcome.age < DOUBLE_CLICK:

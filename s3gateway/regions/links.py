@@ -52,6 +52,14 @@ class NotSentError(Exception):
     """No connection could be made, so another address may get the request. The message says why."""
 
 
+class NoLinkError(S3Error):
+    """No address of a region has taken the request."""
+
+    def __init__(self, region: str, why: str) -> None:
+        super().__init__("ServiceUnavailable", unreachable(region, why).message)
+        self.why = why
+
+
 def unreachable(region: str, why: str) -> S3Error:
     return S3Error("ServiceUnavailable", f"The bucket's region {region!r} is unreachable: {why}. Please try again.")
 
@@ -228,7 +236,7 @@ class RegionLinks:
     async def send(self, region: str, attempt: Callable[[RegionLink], Awaitable[T]], *, needs_tls: bool) -> T:
         """Return the result of `attempt` on a link to the region, trying another one after `NotSentError`.
 
-        The caller must hold one of `slots`, or a slot for a watch. Raises ServiceUnavailable.
+        An S3 request must hold one of `slots`, or a slot for a watch. Raises ServiceUnavailable.
         """
         links = self._links_to(region, needs_tls=needs_tls)
         await _probe_failed(links)
@@ -240,13 +248,13 @@ class RegionLinks:
                 why = str(error)
             if links:  # Try the others at once, since each timeout would cost seconds.
                 await asyncio.wait([link.probe() for link in links])
-        raise unreachable(region, why)
+        raise NoLinkError(region, why)
 
     def _links_to(self, region: str, *, needs_tls: bool) -> list[RegionLink]:
         urls = self._endpoints.get(region, ())
         usable = [url for url in urls if url.startswith("https:") or not needs_tls]
         if not urls:
-            raise unreachable(region, "none of its nodes is known yet")
+            raise NoLinkError(region, "none of its nodes is known yet")
         if not usable:
             raise S3Error(
                 "ServiceUnavailable",

@@ -54,10 +54,10 @@ _BUFFERED_BYTES: Final = 16 << 20
 class RemoteResponse:
     """The response of another region, and an iterator over its body. It holds a slot until it is closed."""
 
-    def __init__(self, link: RegionLink, head: aiohttp.ClientResponse, slot: ExitStack) -> None:
+    def __init__(self, link: RegionLink, head: aiohttp.ClientResponse, slot: ExitStack | None = None) -> None:
         self.head = head
         self._link = link
-        self._slot = slot
+        self._slot = slot or ExitStack()
 
     def exchange_slot(self, other: AbstractContextManager[None]) -> None:
         """Hold `other` instead of the region's slot."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from argparse import ArgumentParser, BooleanOptionalAction
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -37,20 +38,31 @@ class Command(ControlCommand):
             help="end the access that has left the file even if its earlier runs may have been of another file, or "
             "keep that access for now",
         )
+        parser.add_argument("--region", help="the region of the file's buckets; default: the node's")
         parser.add_argument("--name", default="", help="recognize the file's runs by this name instead of its path")
         parser.add_argument(
             "--check", action="store_true", help="like --dry-run, but exit with 1 if anything differs from the file"
         )
 
+    def other_region(self, options: Mapping[str, Any]) -> str | None:
+        from control.management.forwarding import other_region
+
+        return other_region(options["region"])
+
+    def portable(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        from anvil_site.apply.inputs import pack, read_input
+
+        return {**options, "file": None, "input": pack(read_input(options["file"]))}
+
     def run(self, **given: Any) -> None:
         from anvil_site.apply.files import apply_file
+        from anvil_site.apply.inputs import read_input, unpack
         from anvil_site.configuration.option_sources import load_options
 
         is_plan = given["dry_run"] or given["check"]
         options = load_options(os.environ)
-        run = apply_file(
-            given["file"], options, self.origin(given), dry_run=is_plan, prune=given["prune"], name=given["name"]
-        )
+        source = unpack(given["input"]) if "input" in given else read_input(given["file"])
+        run = apply_file(source, options, self.origin(given), dry_run=is_plan, prune=given["prune"], name=given["name"])
         changes = run.changes
         rows = changes + run.findings if is_plan else changes  # Scripts take a row of a real run for a change.
         if rows or given["format"] != "table":

@@ -30,10 +30,16 @@ class Command(AnvilCommand):
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--tenant-name", help="default: all tenants")
+        parser.add_argument("--region", help="describe the buckets of this region; default: the node's")
 
     def handle(self, *_: Any, **given: Any) -> None:
+        from control.management.forwarding import forward, other_region
+
         try:
-            self._describe(given["tenant_name"])
+            if region := other_region(given["region"]):
+                forward(self, "describe", region, given | {"region": None}, is_optional=False)
+            else:
+                self._describe(given["tenant_name"])
         except (DomainError, OperationalError, InterfaceError) as error:
             raise CommandError(str(error)) from error
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import os
 from argparse import ArgumentParser
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from anvil.s3.text_files import read_text_file
 from anvil_site.configuration.option_sources import load_options
-from control.explanations import AccessQuery
+from control.explanations import AccessQuery, bucket_of
 from control.management.output import ControlCommand
 from dataplane.errors import BadInput, InvalidArgument
 
@@ -22,6 +23,8 @@ class Command(ControlCommand):
         "The simulated request has no headers and does not use TLS. "
         "The owner, ACL and tags of an existing object count."
     )
+    answers_without_region = True
+    _policy_text: str | None = None
 
     def arguments(self, parser: ArgumentParser) -> None:
         subject = parser.add_mutually_exclusive_group(required=True)
@@ -33,13 +36,27 @@ class Command(ControlCommand):
         parser.add_argument("--source-ip", default="", help="source address of the request")
         parser.add_argument("--with-policy", type=Path, metavar="FILE", help="try an IAM policy as if it were attached")
 
+    def other_region(self, options: Mapping[str, Any]) -> str | None:
+        from control.management.forwarding import region_of
+
+        return region_of(bucket_of(options["action"] or "", options["resource"] or ""))
+
+    def portable(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        return {**options, "with_policy": None, "policy": self._policy(options)}
+
+    def _policy(self, options: Mapping[str, Any]) -> str:
+        if self._policy_text is None:  # A pipe can be read only once.
+            path = options["with_policy"]
+            self._policy_text = options.get("policy", "") if path is None else _read_policy(path)
+        return self._policy_text
+
     def run(self, **options: Any) -> None:
         from anvil_site.explain.explanation import explain
         from control.statistics.denials import explain_denial
 
         node = load_options(os.environ)
         explainer = partial(explain, accountless=node.accountless_tenant, region=node.region)
-        policy = "" if options["with_policy"] is None else _read_policy(options["with_policy"])
+        policy = self._policy(options)
         shown: dict[str, Any] = {}
         if options["request_id"] is not None:
             if options["action"] or options["resource"] or options["source_ip"]:

@@ -21,6 +21,7 @@ class UnreadableText(UsageError):
 
     def __init__(self, name: str, reason: str) -> None:
         super().__init__(f"cannot read {name}: {reason}")
+        self.reason = reason
 
 
 def read_text_file(path: str | Path, *, secret: bool = False) -> str:

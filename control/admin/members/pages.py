@@ -36,24 +36,35 @@ def my_buckets(request: HttpRequest) -> HttpResponse:
     """List what the member can open. With `start`, which follows a sign-in, go directly to a sole bucket or folder."""
     member, after = _member(request), request.GET.get("after", "").replace("\0", "")
     context: dict[str, Any] = {"title": "Your buckets", "after": after}
+    silent: set[str] = set()
     try:
-        found = list(islice(_folders_by_bucket(request, member, after), BUCKETS_PER_PAGE + 1))
+        found = list(islice(_folders_by_bucket(request, member, after, silent), BUCKETS_PER_PAGE + 1))
     except (GatewayError, StoreTimeout) as error:
         return _render(request, "member_buckets", context | {"error": error}, HTTPStatus.SERVICE_UNAVAILABLE)
     links = [link for of_bucket in found[:BUCKETS_PER_PAGE] for link in of_bucket]
-    if len(links) == 1 and request.GET.get("start"):
+    if silent:
+        context["error"] = f"The buckets in these regions cannot be listed at present: {', '.join(sorted(silent))}."
+    elif len(links) == 1 and request.GET.get("start"):
         return HttpResponseRedirect(links[0].url)
     context |= {"folder_links": links, "next_after": links[-1].bucket if len(found) > BUCKETS_PER_PAGE else ""}
     return _render(request, "member_buckets", context)
 
 
-def _folders_by_bucket(request: HttpRequest, member: AdminUser, after: str) -> Iterator[list[FolderLink]]:
+def _folders_by_bucket(
+    request: HttpRequest, member: AdminUser, after: str, silent: set[str]
+) -> Iterator[list[FolderLink]]:
+    """Yield each bucket's folders. Another region that fails is added to `silent`, and is not asked again."""
     principal, key = member_principal(member), console_key(request, member_identity(member), _LISTING_SECONDS)
     while batch := list(tenant_buckets(member).filter(name__gt=after)[:200]):
-        for bucket in batch:
+        for bucket in (each for each in batch if each.region.name not in silent):
             folders = MemberFolders(principal, bucket, console_client(request, bucket.name, key))
-            if links := [FolderLink(bucket.name, prefix) for prefix in folders.listable()]:
-                yield links
+            try:
+                if links := [FolderLink(bucket.name, prefix) for prefix in folders.listable()]:
+                    yield links
+            except GatewayError, StoreTimeout:
+                if bucket.region.name == require_store().region:
+                    raise
+                silent.add(bucket.region.name)
         after = batch[-1].name
 
 

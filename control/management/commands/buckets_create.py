@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from collections.abc import Mapping
 from typing import Any
 
 from control.management.output import ControlCommand
@@ -20,6 +21,11 @@ class Command(ControlCommand):
             "--object-lock", action="store_true", help="enable object lock; enables versioning permanently"
         )
 
+    def other_region(self, options: Mapping[str, Any]) -> str | None:
+        from control.management.forwarding import other_region
+
+        return other_region(options["region"])
+
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
         from control.management.rows import bucket_row
@@ -30,7 +36,7 @@ class Command(ControlCommand):
         bucket = buckets.create(
             options["bucket"],
             tenant_id=get_tenant_or_only(options["tenant_name"]).pk,
-            region=options["region"] or regional.region,
+            region=regional.region,
             object_lock=options["object_lock"],
             origin=self.origin(options),
             regional=regional,

@@ -1,4 +1,4 @@
-"""Deletes an empty bucket of this node's region."""
+"""Deletes an empty bucket."""
 
 from __future__ import annotations
 

@@ -1,14 +1,24 @@
-"""Lists the buckets that this region holds but the global database lacks."""
+"""Lists the buckets that a region holds but the global database lacks."""
 
 from __future__ import annotations
 
+from argparse import ArgumentParser
+from collections.abc import Mapping
 from typing import Any
 
 from control.management.output import ControlCommand
 
 
 class Command(ControlCommand):
-    help = "List the buckets of this region that the global database does not know, as after its restore."
+    help = "List the buckets of a region that the global database does not know, as after its restore."
+
+    def arguments(self, parser: ArgumentParser) -> None:
+        parser.add_argument("--region", help="default: the region of this node")
+
+    def other_region(self, options: Mapping[str, Any]) -> str | None:
+        from control.management.forwarding import other_region
+
+        return other_region(options["region"])
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from collections.abc import Mapping
 from typing import Any
 
 from control.management.output import ControlCommand
@@ -10,14 +11,23 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = (
-        "Move a bucket to another region while it stays in use. Run this on a node of its present region, which then "
-        "deletes its copy. If the command is interrupted, the copying goes on, and a second run finishes the move."
+        "Move a bucket to another region while it stays in use. Its present region then deletes its copy. If the "
+        "command is interrupted, the copying goes on, and a second run finishes the move."
     )
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)
         parser.add_argument("--region", required=True, help="the region to move it to")
+
+    def other_region(self, options: Mapping[str, Any]) -> str | None:
+        """Choose the region that the bucket leaves, also once the other one serves it."""
+        from control.management.forwarding import other_region
+        from control.models import BucketStandby, StandbyPhase
+
+        moved = BucketStandby.objects.filter(bucket__name=options["bucket"], bucket__region__name=options["region"])
+        left = moved.filter(phase=StandbyPhase.DROPPING).values_list("region__name", flat=True).first()
+        return other_region(left) if left else super().other_region(options)
 
     def run(self, **options: Any) -> None:
         from control.models import StandbyPhase

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from collections.abc import Mapping
 from typing import Any
 
 from control.management.output import ControlCommand
@@ -19,6 +20,12 @@ class Command(ControlCommand):
         parser.add_argument("--bucket", required=True, help="a name or ID from `anvil admin buckets list-unclaimed`")
         parser.add_argument("--tenant-name", help="the new owner, if the global database lacks the tenant too")
         parser.add_argument("--into", metavar="NAME", help="a new name, if the bucket's own is taken")
+        parser.add_argument("--region", help="default: the region of this node")
+
+    def other_region(self, options: Mapping[str, Any]) -> str | None:
+        from control.management.forwarding import other_region
+
+        return other_region(options["region"])
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment

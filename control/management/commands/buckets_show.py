@@ -10,6 +10,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Show a bucket."
+    answers_without_region = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)

@@ -9,10 +9,7 @@ from control.management.output import ControlCommand
 
 
 class Command(ControlCommand):
-    help = (
-        "Keep a copy of a versioned bucket in another region, which can take over under the same name. Run this on a "
-        "node of the bucket's region."
-    )
+    help = "Keep a copy of a versioned bucket in another region, which can take over under the same name."
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:

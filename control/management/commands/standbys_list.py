@@ -3,16 +3,25 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from collections.abc import Mapping
 from typing import Any
 
 from control.management.output import ControlCommand
 
 
 class Command(ControlCommand):
-    help = "List the buckets that have a standby. Only the two regions of a bucket know its state and delay."
+    help = "List the buckets that have a standby. Only their two regions know the state and delay without --bucket."
+    answers_without_region = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", help="show only this bucket")
+
+    def other_region(self, options: Mapping[str, Any]) -> str | None:
+        from control.deployment import get_deployment
+        from control.models import BucketStandby
+
+        own = BucketStandby.objects.filter(region__name=get_deployment().regional.region)
+        return None if own.filter(bucket__name=options["bucket"]).exists() else super().other_region(options)
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from collections.abc import Mapping
 from typing import Any
 
 from control.management.arguments import add_limit
@@ -12,24 +13,34 @@ from control.management.output import ControlCommand
 class Command(ControlCommand):
     help = (
         "List the changes of a bucket that only the other region had after a failover or a restore, and what became of "
-        "them. Run this in the region that merged them. It keeps the list for 90 days."
+        "them. The region that merged them keeps the list for 90 days."
     )
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)
+        parser.add_argument(
+            "--region", help="default: this node's if it has a copy of the bucket, or else the bucket's"
+        )
         add_limit(parser)
+
+    def other_region(self, options: Mapping[str, Any]) -> str | None:
+        from control.management.forwarding import other_region
+        from control.services.lookup import get_bucket
+        from dataplane.metadata.models import StandbyPairRow
+
+        if options["region"] or StandbyPairRow.objects.filter(pk=get_bucket(options["bucket"]).pk).exists():
+            return other_region(options["region"])
+        return super().other_region(options)
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
         from control.services.lookup import get_bucket
-        from dataplane.metadata.models import ReturnedVersionRow, StandbyPairRow
+        from dataplane.metadata.models import ReturnedVersionRow
 
-        bucket = get_bucket(options["bucket"])
-        if not StandbyPairRow.objects.filter(pk=bucket.pk).exists():
-            get_deployment().regional.require(bucket.region.name)
+        bucket, region = get_bucket(options["bucket"]), get_deployment().regional.region
         found = ReturnedVersionRow.objects.filter(bucket_id=bucket.pk).order_by("-id")
         self.list_page(options["limit"], found, _row, columns=("key", "version_id", "returned_at", "outcome"))
-        self.stderr.write("This list has only what this region has merged. Each region keeps its own.")
+        self.stderr.write(f"This list has only what the region {region} has merged. Each region keeps its own.")
 
 
 def _row(row: Any) -> dict[str, Any]:

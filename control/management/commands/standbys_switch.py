@@ -14,7 +14,7 @@ from control.management.output import EXIT_FAILURE, ControlCommand
 class Command(ControlCommand):
     help = (
         "Let a bucket's standby serve it, and make its present region the standby. Writes pause for a few seconds, and "
-        "nothing is lost. Run this on a node of the bucket's region."
+        "nothing is lost."
     )
     modifies_state = True
 

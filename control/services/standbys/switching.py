@@ -37,10 +37,7 @@ _REPORT_SECONDS: Final = 10.0
 def switch(bucket: Bucket, *, origin: AuditOrigin, report: Callable[[str], None]) -> str:
     """Exchange the roles, and return the region that now serves. Raises `Conflict` if nothing has changed."""
     standby, region = pairing.require_standby(bucket), bucket.region.name
-    regional = get_deployment().regional
-    if standby.region.name == regional.region:
-        raise Conflict(f"The region {region!r} serves {bucket.name!r}. To switch it here, run this on a node there.")
-    regional.require(region)
+    get_deployment().regional.require(region)
     if standby.phase == StandbyPhase.DROPPING:
         raise Conflict(f"The standby of the bucket {bucket.name!r} has been removed.")
     linked_buckets.require_none_left(bucket, standby.region)
@@ -93,11 +90,11 @@ def _await_standby(bucket: Bucket, region: str, report: Callable[[str], None]) -
         if time.monotonic() - seen_at > _PATIENCE_SECONDS:
             raise Conflict(
                 f"The standby in {region!r} has not followed for {_PATIENCE_SECONDS:g} seconds, so the bucket stays "
-                "here. `anvil admin standbys list` on a node of that region shows why."
+                f"in {bucket.region.name!r}. `anvil admin standbys list` on a node of that region shows why."
             )
         if time.monotonic() - reported_at >= _REPORT_SECONDS:
             if failed := changes.exclude(problem=None).order_by("created").first():
-                raise Conflict(f"The bucket stays here, because {failed.key!r} cannot be copied. {failed.problem}")
+                raise Conflict(f"The bucket stays, because {failed.key!r} cannot be copied. {failed.problem}")
             reported_at = time.monotonic()
             scan = changes.filter(kind=ItemKind.SCAN).exclude(position=None).first()
             copying = f" It has reached the key {scan.position[1]!r}." if scan and scan.position else ""
@@ -141,6 +138,7 @@ def _await_takeover(bucket: Bucket, yielded: StandbyPairRow, region: str) -> Non
         if time.monotonic() >= deadline:
             raise Conflict(
                 f"The bucket {bucket.name!r} now belongs to {region!r}, which has not confirmed that it takes writes. "
-                f"Check that region. If it is lost, run `anvil admin regions failover --name {region}` here."
+                f"Check that region. If it is lost, run `anvil admin regions failover --name {region}` in "
+                f"{bucket.region.name!r}."
             )
         time.sleep(_POLL_SECONDS)

@@ -232,7 +232,8 @@ def test_a_file_that_names_a_switched_bucket_still_applies(sites: Sites, tmp_pat
     assert "has gone to 'europe'" in america.node.command("apply", str(file)).stderr
 
     file.write_text(file.read_text().replace('"on"', '"off"'))
-    assert "ask a node of 'europe'" in america.refuse("apply", str(file))
+    assert "anvil apply --region europe" in america.refuse("apply", str(file))
+    assert "on -> off" in america.node.command("apply", "--region", "europe", str(file)).stdout
 
 
 def test_a_backup_brings_back_a_bucket_that_goes_on_tracking_its_changes(

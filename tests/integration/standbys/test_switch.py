@@ -202,7 +202,7 @@ def test_what_would_be_left_behind_is_refused(sites: Sites) -> None:
     assert "Enable versioning" in america.refuse(*add, "europe")
     s3.put_bucket_versioning(Bucket="refused", VersioningConfiguration=ENABLED)
     assert "Name another region" in america.refuse(*add, "america")
-    assert "ask a node of 'america'" in europe.refuse(*add, "europe")
+    assert "Name another region" in europe.refuse(*add, "america")
     assert "has no standby" in america.refuse("standbys_switch", "--bucket", "refused")
     namespaces, body = "/_iceberg/v1/refused/namespaces", json.dumps({"namespace": ["sales"]}).encode()
     assert america.app.raw("POST", namespaces, body=body).status == 200

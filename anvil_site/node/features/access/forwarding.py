@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from contextlib import aclosing, asynccontextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from typing import NamedTuple
 
 from anvil_site.configuration.options import Options
 from anvil_site.node.engine import Engine
+from anvil_site.region_calls.client import RegionCallClient
 from anvil_site.tls.reloading import CertificateReloader
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.ports import Directory
@@ -24,6 +25,8 @@ class Forwarding(NamedTuple):
     receiver: RegionReceiver
     relay: RegionRelay | None
     """None if clients are redirected."""
+    calls: RegionCallClient
+    """Sends the work of the console and the REST API to other regions."""
 
 
 @asynccontextmanager
@@ -37,10 +40,13 @@ async def open_forwarding(
     receiver = RegionReceiver(
         settings, keys, outdated_keys, callers.holder, lambda: "" if tls is None else tls.current.pair.chain
     )
-    if options.cross_region == "redirect":
-        yield Forwarding(settings, receiver, None)
-        return
     # A node of 0.4.0 with another cluster secret can take this node for the client, so the operator must opt in.
     reaches_outdated = options.cross_region == "proxy" and bool(outdated_keys.keys)
-    async with aclosing(RegionRelay(settings, keys, outdated_keys if reaches_outdated else None)) as relay:
-        yield Forwarding(settings, receiver, relay)
+    async with AsyncExitStack() as stack:
+        relay = None
+        if options.cross_region != "redirect":
+            relay = RegionRelay(settings, keys, outdated_keys if reaches_outdated else None)
+            stack.push_async_callback(relay.aclose)
+        calls = RegionCallClient(settings, options.secret_keys, lambda name: relay is not None and relay.reaches(name))
+        async with aclosing(calls):
+            yield Forwarding(settings, receiver, relay, calls)
