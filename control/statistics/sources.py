@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from control.models import Bucket, BucketPhase, Store
+from control.models import Bucket, BucketPhase, Store, Tenant
 from control.services.topology.capacity import Capacity, total_capacity
 from control.services.topology.lost_stores import usable_stores
 from dataplane.telemetry.traffic import REGION, node_subject
@@ -20,6 +20,10 @@ def tenants_of_buckets(region: str) -> dict[int, int]:
     """Return the tenant ID of each bucket in the region, by bucket ID."""
     rows = Bucket.objects.filter(region__name=region).exclude(state=BucketPhase.CREATING)
     return dict(rows.order_by("pk").values_list("pk", "tenant_id"))
+
+
+def tenant_ids() -> list[int]:
+    return list(Tenant.objects.values_list("pk", flat=True))
 
 
 def drive_usage(region: str) -> list[DriveUsage]:

@@ -95,6 +95,7 @@ ADD = statement(
 CHANGED = statement(f"SELECT 1 FROM {JOURNAL_CURSOR} WHERE name = 'usage' AND updated >= %(since)s::timestamptz")
 
 # This measures the buckets that changed since `since` or the region's last measurement, whichever is later.
+# A total is also written if it differs from the last one, because a bucket may have been deleted or moved.
 MEASURE_STORED = statement(
     f"""
     WITH last AS (
@@ -105,13 +106,21 @@ MEASURE_STORED = statement(
         FROM unnest(%(bucket_ids)s::bigint[], %(tenant_ids)s::bigint[]) AS given (bucket_id, tenant_id)
         JOIN {BUCKET_USAGE} u ON u.bucket_id = given.bucket_id
         CROSS JOIN last
+    ), totals (subject, bytes, versions, is_new) AS (
+        SELECT '{tenant_subject(0)[:-1]}' || tenant_id, coalesce(sum(bytes), 0)::bigint,
+            coalesce(sum(versions), 0)::bigint, bool_or(is_new)
+        FROM held FULL JOIN unnest(%(all_tenant_ids)s::bigint[]) AS tenant (tenant_id) USING (tenant_id)
+        GROUP BY tenant_id
+        UNION ALL
+        SELECT '{REGION}', coalesce(sum(bytes), 0)::bigint, coalesce(sum(versions), 0)::bigint, bool_or(is_new)
+        FROM held
     ), measured (subject, bytes, versions) AS (
         SELECT '{bucket_subject(0)[:-1]}' || bucket_id, bytes, versions FROM held WHERE is_new
         UNION ALL
-        SELECT '{tenant_subject(0)[:-1]}' || tenant_id, sum(bytes)::bigint, sum(versions)::bigint FROM held
-        GROUP BY tenant_id HAVING bool_or(is_new)
-        UNION ALL
-        SELECT '{REGION}', sum(bytes)::bigint, sum(versions)::bigint FROM held HAVING bool_or(is_new)
+        SELECT subject, bytes, versions FROM totals WHERE is_new OR (bytes, versions) <> (
+            SELECT stored_bytes, stored_versions FROM {STATISTICS}
+            WHERE subject = totals.subject AND stored_bytes IS NOT NULL ORDER BY starts DESC LIMIT 1
+        )
     )
     INSERT INTO {STATISTICS} AS s (subject, starts, minutes, stored_bytes, stored_versions)
     SELECT subject, date_bin(interval '{MINUTES} minutes', now(), {EPOCH}), {MINUTES}, bytes, versions
@@ -215,13 +224,16 @@ class StatisticsRows:
         """Return whether bucket usage has been updated since `since`."""
         return bool(await self.pool.read(CHANGED, {"since": since}))
 
-    async def measure_stored(self, tenants: Mapping[int, int], since: datetime) -> None:
+    async def measure_stored(
+        self, tenants: Mapping[int, int], since: datetime, all_tenant_ids: Sequence[int] = ()
+    ) -> None:
         """Record the usage of the buckets that changed after `since`, of their tenants and of the region.
 
-        `tenants` maps the id of every bucket in the region to its tenant's id.
+        `tenants` maps the id of every bucket in the region to its tenant's id. `all_tenant_ids` also has the tenants
+        without any.
         """
         arrays = {"bucket_ids": Int8Array(list(tenants)), "tenant_ids": Int8Array(list(tenants.values()))}
-        await self.pool.execute(MEASURE_STORED, {**arrays, "since": since})
+        await self.pool.execute(MEASURE_STORED, {**arrays, "all_tenant_ids": Int8Array(all_tenant_ids), "since": since})
 
     async def measure_drives(self, spaces: Sequence[DriveSpace]) -> None:
         await self.pool.execute(

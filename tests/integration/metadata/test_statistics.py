@@ -155,3 +155,16 @@ async def test_changed_buckets_are_measured_with_their_tenant_and_the_region(
     assert await statistics.has_changed(now)
     await statistics.measure_stored(owners, now)
     assert [stored(subject)[-1] for subject in (tenant_subject(72), REGION)] == [(15,), (25,)]
+
+
+async def test_a_tenant_stores_nothing_once_its_last_bucket_is_gone(
+    statistics: StatisticsRows, regional_url: str
+) -> None:
+    bucket, tenant_id = make_bucket(regional_url), 7_654_321
+    rows(regional_url, "INSERT INTO bucket_usage (bucket_id, bytes) VALUES (%s, 500) RETURNING 1", [bucket.id])
+    stored = "SELECT stored_bytes FROM statistics WHERE subject = %s ORDER BY starts DESC LIMIT 1"
+    await statistics.measure_stored({bucket.id: tenant_id}, datetime(2000, 1, 1, tzinfo=UTC), [tenant_id])
+    assert rows(regional_url, stored, [tenant_subject(tenant_id)]) == [(500,)]
+    await statistics.measure_stored({}, datetime.now(UTC), [tenant_id, tenant_id + 1])
+    assert rows(regional_url, stored, [tenant_subject(tenant_id)]) == [(0,)]
+    assert rows(regional_url, stored, [tenant_subject(tenant_id + 1)]) == []

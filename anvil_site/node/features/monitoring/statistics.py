@@ -121,7 +121,7 @@ class StatisticsJob:
     async def run(self, lease: HeldLease) -> None:
         now = self._clock.now()
         tenants = await in_thread(lambda: sources.tenants_of_buckets(self._region))
-        await self._rows.measure_stored(tenants, self._measured_at)
+        await self._rows.measure_stored(tenants, self._measured_at, await in_thread(sources.tenant_ids))
         self._measured_at = now - timedelta(seconds=OVERLAP_SECONDS)
         if spaces := await self._changed_spaces():
             await self._rows.measure_drives(spaces)
