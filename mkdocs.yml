@@ -67,6 +67,7 @@ nav:
   - Operate:
       - operate/protect-your-data.md
       - operate/monitor.md
+      - operate/usage.md
       - operate/drives.md
       - operate/nodes.md
       - operate/back-up.md

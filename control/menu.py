@@ -71,6 +71,7 @@ ADMIN_MENU: Final = (
             "Tenants", "control_tenant_changelist", "A tenant is an isolated account with its own buckets and apps."
         ),
     ),
+    _entry("Usage", "receipt_long", MenuPage("Usage", "control_usage")),
     _entry(
         "Encryption keys",
         "lock",

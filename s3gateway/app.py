@@ -19,11 +19,13 @@ from typing import Any
 from starlette.types import Receive, Send
 
 from dataplane.contracts.connection import FLOW_CONTROL
+from dataplane.native.interceptors.metering import CallMetering
 from dataplane.runtime.system_limits.shortages import shortage_of
 from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.telemetry import metrics
 from dataplane.telemetry.current_client import current_client
 from dataplane.telemetry.failed_requests import Failure
+from dataplane.telemetry.traffic import TrafficCounter
 from s3gateway.accounting import RequestAccounting, RequestOutcome, log_fields
 from s3gateway.admission.inflight import (
     CLIENT_AT_FAULT,
@@ -44,6 +46,7 @@ from s3gateway.http.response import Headers, Response
 from s3gateway.http.shared_caches import add_cache_headers, is_proxied, without_body
 from s3gateway.http.stream import ClientDisconnected, RequestStream
 from s3gateway.http.unread_body import may_have_body
+from s3gateway.metering import RequestMetering
 from s3gateway.native.authorizer import NativeAuthorizer
 from s3gateway.operations.handlers import Handler
 from s3gateway.pipeline import Pipeline
@@ -108,6 +111,9 @@ class S3Gateway:
         self.authorizer = NativeAuthorizer(services, self._inflight)
         """The authorizer of the native API, whose calls count towards the same request limits."""
         self._accounting = RequestAccounting(services.traffic, settings.trusted_proxies)
+        self._metering = RequestMetering(services.meter)
+        self.call_metering = CallMetering(services.meter, services.traffic or TrafficCounter(lambda: None))
+        """Adds the native API's calls to the same counters."""
         self._serial = count(int.from_bytes(os.urandom(8)))
         self._host_id = settings.host_id.encode()
         self._server = (b"server", settings.server_name.encode())
@@ -146,6 +152,7 @@ class S3Gateway:
         outcome, stream = RequestOutcome(), RequestStream(receive, inflight.touch)
         stream.finished = not may_have_body(request)
         inflight.carry(stream)
+        self._metering.running[outcome] = context, stream
         try:
             if refused:
                 self._inflight.release_slot(inflight)
@@ -185,9 +192,13 @@ class S3Gateway:
                 raise
         finally:
             self._inflight.leave(inflight)
-            self._accounting.record(context, outcome, stream.received_bytes)
-            if self._access_logs is not None:
-                self._access_logs.note(context, outcome, stream.received_bytes)
+            self._record(context, outcome, stream.received_bytes)
+
+    def _record(self, context: RequestContext, outcome: RequestOutcome, received_bytes: int) -> None:
+        self._metering.finish(outcome)
+        self._accounting.record(context, outcome, received_bytes)
+        if self._access_logs is not None:
+            self._access_logs.note(context, outcome, received_bytes)
 
     async def _respond(
         self, context: RequestContext, stream: RequestStream, inflight: InflightRequest, outcome: RequestOutcome

@@ -5,10 +5,11 @@ Add new ones here and where `GatewayServices` is constructed.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from dataplane.contracts.minio_admin import MinioMonitoring
+from dataplane.usage.meter import UsageMeter
 from s3gateway.settings import GatewaySettings
 
 if TYPE_CHECKING:
@@ -60,3 +61,5 @@ class GatewayServices:
     monitoring: MinioMonitoring | None = None
     traffic: TrafficCounter | None = None
     """The request counters behind the traffic charts."""
+    meter: UsageMeter = field(default_factory=UsageMeter)
+    """The counters behind the usage report."""

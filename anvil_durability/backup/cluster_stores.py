@@ -16,7 +16,7 @@ from dataplane.shards.reading.fragments import TooFewFragmentsError
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.tiers.store import TierStore
 from dataplane.transport.base import ShardTransport
-from dataplane.usage.quotas import BucketsOf
+from dataplane.usage.quotas import ShareOf
 
 UNREADABLE: Final = (ObjectDamaged, TierUnavailable, TooFewFragmentsError)
 """The errors with which the cluster fails to return a blob's content."""
@@ -57,5 +57,5 @@ class RestoreDestination:
     options: DurabilityOptions
     open_stores: OpenStores
     write_settings: WriteSettings
-    buckets_of: BucketsOf
+    share_of: ShareOf
     """The lookup of a tenant's buckets, for its quota."""

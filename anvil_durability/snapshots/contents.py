@@ -30,8 +30,10 @@ from dataplane.metadata.tasks.kinds import TaskKind
 _BOOKKEEPING: Final = frozenset(
     {
         "control_backupschedule",
+        "control_dailyusage",
         "control_externalidentity",
         "control_store",
+        "control_usageledger",
         ACCESS_LOG,
         BUCKET_USAGE,
         LEASE,

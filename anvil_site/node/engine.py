@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -36,9 +36,10 @@ from anvil_site.node.drives.reserved_space import (
 )
 from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
-from control.directory.lookups import bucket_ids_of
+from control.directory.lookups import tenant_share_of
 from control.services.topology.node_versions import exclude_last_release
 from dataplane.contracts.storage import BlobRecord, Peer, RepairReason, StoreRecord
+from dataplane.contracts.tenant_limits import TenantShare
 from dataplane.crypto.content_keys import ContentKeys
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
@@ -66,7 +67,7 @@ from dataplane.tiers.store import TierStore
 from dataplane.transport.base import BatchTransport
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.region import RegionTransport
-from dataplane.usage.quotas import BucketsOf, QuotaEnforcer
+from dataplane.usage.quotas import QuotaEnforcer, ShareOf
 
 logger = logging.getLogger("anvil_site.node.engine")
 
@@ -117,17 +118,17 @@ async def open_engine(
     node: RunningNode,
     *,
     pool_size: int,
-    buckets_of: BucketsOf | None = None,
+    share_of: ShareOf | None = None,
     tier_retries: RetryLimits = FAIL_FAST,
 ) -> AsyncIterator[Engine]:
     """Open the engine with `pool_size` connections to the regional database.
 
-    Closing waits for in-flight commits and shard writes. A worker passes `buckets_of`, its own lookup of a tenant's
-    buckets. Only workers use the read replica and the standbys.
+    Closing waits for in-flight commits and shard writes. A worker passes `share_of`, its own lookup of a tenant for
+    quotas. Only workers use the read replica and the standbys.
     """
     async with (
         open_secrets(options, node) as secrets,
-        _open_engine(options, node, secrets, pool_size, buckets_of=buckets_of, tier_retries=tier_retries) as engine,
+        _open_engine(options, node, secrets, pool_size, share_of=share_of, tier_retries=tier_retries) as engine,
     ):
         yield engine
 
@@ -139,10 +140,10 @@ async def _open_engine(
     secrets: LiveSecrets,
     pool_size: int,
     *,
-    buckets_of: BucketsOf | None,
+    share_of: ShareOf | None,
     tier_retries: RetryLimits,
 ) -> AsyncIterator[Engine]:
-    metadata = _metadata_store(options, node, pool_size, is_worker=buckets_of is not None)
+    metadata = _metadata_store(options, node, pool_size, is_worker=share_of is not None)
     own_stores = LocalTransport(_directories(options, node))
     region = region_transport(secrets, node, own_stores)
     transport = region or own_stores
@@ -164,7 +165,7 @@ async def _open_engine(
         spool_drives=own_stores.spool_drive,
         require_space=require_space,
         confirm_commit=confirm_commit,
-        quotas=QuotaEnforcer(UsageRows(metadata.pool), buckets_of or tenant_buckets_lookup(options.region)),
+        quotas=QuotaEnforcer(UsageRows(metadata.pool), share_of or tenant_share_lookup(options.region)),
     )
     try:
         await metadata.open()
@@ -258,13 +259,13 @@ def _read_settings(options: Options) -> ReadSettings:
     return ReadSettings(max_bytes_in_flight=4 * options.segment_bytes) if is_small else ReadSettings()
 
 
-def tenant_buckets_lookup(region: str) -> BucketsOf:
-    """Return the lookup of a tenant's buckets for a process that has no directory."""
+def tenant_share_lookup(region: str) -> ShareOf:
+    """Return the lookup of a tenant for a process that has no directory."""
 
-    async def buckets_of(tenant_id: int) -> Sequence[int]:
-        return await in_thread(bucket_ids_of, tenant_id, region)
+    async def share_of(tenant_id: int) -> TenantShare:
+        return await in_thread(tenant_share_of, tenant_id, region)
 
-    return buckets_of
+    return share_of
 
 
 def _write_checks(

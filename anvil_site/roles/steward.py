@@ -52,6 +52,7 @@ from anvil_site.node.features.buckets.replication import remote_destinations, re
 from anvil_site.node.features.buckets.standbys import StandbyJob
 from anvil_site.node.features.monitoring.log_delivery import NodeLogShipper
 from anvil_site.node.features.monitoring.statistics import StatisticsJob
+from anvil_site.node.features.monitoring.usage import UsageJob
 from anvil_site.node.features.monitoring.usage_report import UsageReport
 from anvil_site.node.features.queries.content_encryption import content_encryption_job
 from anvil_site.node.features.queries.embeddings import open_embedding_jobs
@@ -226,6 +227,7 @@ def _admin_jobs(
         *RegionWatch(node).periodic_jobs(),
         UsageReport(UsageRows(pool), options.region, layout.metrics).periodic_job(),
         StatisticsJob(StatisticsRows(pool), options.region).periodic_job(keeper),
+        *UsageJob(pool).periodic_jobs(keeper),
         NodeLogShipper(LogRows(pool), node.node_id, layout.logs).periodic_job(),
     ]
 

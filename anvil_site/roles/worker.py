@@ -147,7 +147,7 @@ async def serve(
         stack.enter_context(AuthEventWriter().running())
         directory, listener = await stack.enter_async_context(_open_directory(options, node))
         engine = await stack.enter_async_context(
-            open_engine(options, node, pool_size=worker_pools(options).objects, buckets_of=directory.bucket_ids)
+            open_engine(options, node, pool_size=worker_pools(options).objects, share_of=directory.tenant_share)
         )
         await stack.enter_async_context(_background_task(engine.stores.run(listener.changes), "watch-stores"))
         await stack.enter_async_context(_background_task(_run_worker_jobs(engine, options), "worker-jobs"))
@@ -318,6 +318,7 @@ async def _open_gateway(
             receiver=forwarding.receiver,
             monitoring=monitoring,
             traffic=traffic.traffic,
+            meter=traffic.usage.meter,
         )
         yield S3Gateway(services, bind_request_id=logs.request_id.set)
 
@@ -519,7 +520,7 @@ async def _open_grpc(
         watches=watches,
         leases=UserLeases(engine.metadata.pool),
     )
-    server = await start_grpc(socket_path, services, native_interceptors(), limits)
+    server = await start_grpc(socket_path, services, native_interceptors(gateway.call_metering), limits)
     channels = RegionChannels(limits)
     server.bridge.regions = NativeForwarding(forwarding.receiver, forwarding.relay, channels, directory, watches)
     try:

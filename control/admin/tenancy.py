@@ -19,7 +19,7 @@ from control.models.admin_user import TENANT_ROLES
 
 _NO_TENANT: Final = 0
 """A sentinel ID that matches no tenant."""
-_OPEN_VIEWS: Final = frozenset(("index", "control_objects", "control_access_check"))
+_OPEN_VIEWS: Final = frozenset(("index", "control_objects", "control_access_check", "control_usage"))
 """The menu pages that are not model lists and that enforce tenant isolation themselves."""
 
 

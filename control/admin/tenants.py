@@ -31,7 +31,8 @@ _DISPLAYS = {
 
 class _TenantForm(ServiceForm):
     quota_bytes = SizeField(
-        label="Size quota", help_text="The total for all buckets, such as 10GiB. Leave empty for no limit."
+        label="Size quota",
+        help_text="The total for all buckets in all regions, such as 10GiB. Leave empty for no limit.",
     )
     regions = multi_select_field(
         "Allowed regions", help_text="The only regions in which it may keep data. Leave empty to allow all."

@@ -30,6 +30,7 @@ from control.api.v1.tasks import LeaseViewSet, TaskViewSet
 from control.api.v1.tenants import TenantViewSet
 from control.api.v1.tiers import TierViewSet
 from control.api.v1.token import TokenView, TokenViewSet
+from control.api.v1.usage import UsageView
 from control.api.v1.users import UserViewSet
 from control.api.v1.webhooks import WebhookViewSet
 
@@ -77,6 +78,7 @@ urlpatterns = [
     path("personaldb/keys/<str:name>/revoke/", PersonalDbKeyRevocationView.as_view(), name="personaldb-key-revocation"),
     path("metrics/", MetricsView.as_view(), name="metrics"),
     path("statistics/", StatisticsView.as_view(), name="statistics"),
+    path("usage/", UsageView.as_view(), name="usage"),
     path("cluster/", ClusterView.as_view(), name="cluster"),
     path("onboarding/", OnboardingView.as_view(), name="onboarding"),
     path("token/", TokenView.as_view(), name="api-token"),

@@ -50,10 +50,12 @@ from control.services.invalidations import InvalidationKind
 from control.services.lookup import get_region
 from control.services.names import stored_policies
 from control.services.origin import AuditOrigin
+from control.usage import holdings
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind
 from dataplane.contracts.identity import SessionSource
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.contracts.seals import NamedKey
+from dataplane.contracts.tenant_limits import QuotaUsage, TenantShare
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault import VaultTransit
 from dataplane.errors import Conflict, MetadataUnavailable, NoSuchBucket
@@ -140,6 +142,10 @@ class DjangoDirectory:
         )
         self._bucket_ids: LookupCache[list[int]] = cache(
             "bucket IDs", self._loader("bucket IDs", load_bucket_ids, self._regional.region).start
+        )
+        # Reports are not announced, so these entries always expire within a second.
+        self._held_elsewhere: LookupCache[QuotaUsage] = cache(
+            "usage elsewhere", partial(self._readers.submit, _held_elsewhere, self._regional.region)
         )
         self._documents: LookupCache[tuple[str, str]] = cache(
             "documents", partial(self._readers.submit, _load_document), groups_of=lambda found: found[:1]
@@ -237,6 +243,11 @@ class DjangoDirectory:
     async def bucket_ids(self, tenant_id: int) -> list[int]:
         """Return the IDs of the tenant's buckets in this region."""
         return list(await self._bucket_ids.get(str(tenant_id)) or ())
+
+    async def tenant_share(self, tenant_id: int) -> TenantShare:
+        elsewhere = await self._held_elsewhere.get(str(tenant_id))
+        assert elsewhere is not None, "every tenant has a value"
+        return TenantShare(await self.bucket_ids(tenant_id), elsewhere)
 
     async def find_tenants(self, names: Collection[str]) -> Mapping[str, str]:
         return await self._readers.submit(tenants.find, names)
@@ -432,8 +443,15 @@ def load_bucket(name: str) -> BucketRecord | None:
     return load_buckets([name]).get(name)
 
 
-def bucket_ids_of(tenant_id: int, region: str) -> list[int]:
-    return load_bucket_ids([str(tenant_id)], region)[str(tenant_id)]
+def tenant_share_of(tenant_id: int, region: str) -> TenantShare:
+    """Look a tenant up in the calling thread, without the cache."""
+    key = str(tenant_id)
+    return TenantShare(load_bucket_ids([key], region)[key], _held_elsewhere(region, key))
+
+
+def _held_elsewhere(region: str, tenant_id: str) -> QuotaUsage:
+    [held] = holdings.of_tenants([int(tenant_id)], except_region=region).values()
+    return QuotaUsage(held.versions, held.bytes)
 
 
 def documents_of_region(

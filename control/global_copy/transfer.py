@@ -27,7 +27,10 @@ REGIONAL: Final = "regional"
 RENEWAL_INTERVAL: Final = timedelta(seconds=10)
 SETTLING_TIME: Final = timedelta(seconds=2)
 """The time for which a process assumes that its region still has no copy. A new copy is not used before it is over."""
-REPORT_TABLES: Final = ("control_importentry", "control_importrecord", "control_lease", "control_node", "control_store")
+REPORT_TABLES: Final = (
+    "control_dailyusage", "control_importentry", "control_importrecord", "control_lease", "control_node",
+    "control_store", "control_usageledger",
+)  # fmt: skip
 """The tables whose changes end nobody's access. They change all the time, so nothing waits for them."""
 _MAX_CHANGES: Final = 50_000
 """The length of a queue beyond which everything is loaded again."""
@@ -81,6 +84,17 @@ _FORGET_EXPIRED: Final = """
     DELETE FROM control_queuedchange
     WHERE database_id NOT IN (SELECT database_id FROM control_regioncopy WHERE expires_at > now())
     """
+_DROP_REPEATED: Final = """
+    DELETE FROM control_queuedchange WHERE id = ANY (ARRAY(
+        SELECT id FROM control_queuedchange WHERE id IN (
+            SELECT unnest((array_agg(q.id ORDER BY q.id DESC))[2:])
+            FROM control_queuedchange q JOIN control_regioncopy c USING (database_id)
+            WHERE c.confirmed_at < now() - interval '2 minutes' AND q.table_name = %s
+            GROUP BY database_id, q.key
+        )
+        FOR UPDATE SKIP LOCKED
+    ))
+    """
 _UNSUBSCRIBE: Final = f"DELETE FROM control_regioncopy WHERE region = %s AND database_id = %s; {_FORGET_EXPIRED}"
 # Neither a cut nor a stopped process may leave a transaction open.
 _LIMIT_IDLE_TIME: Final = "SET LOCAL idle_in_transaction_session_timeout = '{}s'"
@@ -103,6 +117,12 @@ class CopyState(NamedTuple):
         if self.token == earlier.token or self.confirmed_at is None or earlier.read_at is None:
             return False
         return self.confirmed_at > earlier.read_at
+
+
+def drop_repeated_changes(table: str) -> None:
+    """Keep only the last change of each row queued for the regions that are away. Use it for a table of reports."""
+    with connections[DEFAULT_DB_ALIAS].cursor() as original:
+        original.execute(_DROP_REPEATED, [table])
 
 
 def read_state() -> CopyState:

@@ -12,7 +12,7 @@ import os
 from abc import ABC, abstractmethod
 from argparse import ArgumentParser
 from collections.abc import Callable, Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from typing import Any
 
 from django.core.management.base import CommandError
@@ -41,13 +41,14 @@ class ControlCommand(AnvilCommand, ABC):
     Subclasses declare arguments in `arguments`, implement `run`, and print with `show` or `list`.
     """
 
+    formats: tuple[str, ...] = ("table", "json", "jsonl")
     modifies_state = False
     """Whether the command modifies state. If so, it accepts --reason and --request-id for the audit trail."""
     answers_without_region = False
     """Whether a command with `any_region` runs here if the other region is unavailable."""
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("--format", choices=("table", "json", "jsonl"), default="table", help="default: table")
+        parser.add_argument("--format", choices=self.formats, default="table", help="default: table")
         if self.modifies_state:
             parser.add_argument("--reason", default="", help="reason, for the audit trail")
             parser.add_argument("--request-id", default="", help="a ticket or request id, for the audit trail")
@@ -217,4 +218,6 @@ def printable(text: str) -> str:
 def _json_value(value: Any) -> Any:
     if isinstance(value, datetime):
         return value.astimezone(UTC).isoformat().replace("+00:00", "Z")
+    if isinstance(value, date):
+        return value.isoformat()
     raise TypeError(f"{type(value).__name__} is not JSON")

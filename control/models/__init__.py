@@ -39,6 +39,7 @@ from control.models.secret_rotation import SecretRotation
 from control.models.store import Store
 from control.models.task import Task
 from control.models.tenant import DeletedName, PendingRewrite, Tenant
+from control.models.usage import DailyUsage, UsageLedger
 from control.models.webhook import Webhook
 
 __all__ = [
@@ -60,6 +61,7 @@ __all__ = [
     "ClusterMember",
     "ClusterToken",
     "Credential",
+    "DailyUsage",
     "DefaultBucketName",
     "DeletedName",
     "DeploymentState",
@@ -105,5 +107,6 @@ __all__ = [
     "Tenant",
     "TokenScope",
     "UnidentifiedRevocation",
+    "UsageLedger",
     "Webhook",
 ]

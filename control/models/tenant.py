@@ -33,7 +33,7 @@ class Tenant(models.Model):
     regions = models.JSONField(null=True, blank=True)
     """The sorted names of the only regions in which the tenant may keep data, or null for all."""
     quota_bytes = models.BigIntegerField(null=True, blank=True)
-    """The maximum total size of the tenant's buckets in a region.
+    """The maximum total size of the tenant's buckets in all regions.
 
     For this and the following limits, null means unlimited.
     """

@@ -9,10 +9,11 @@ from __future__ import annotations
 from typing import Final
 
 from django.db import transaction
+from django.db.models.functions import Now
 from django.utils.timezone import localtime
 
 from control.deployment import get_deployment
-from control.models import BucketStandby, Cell, ClusterToken, Node, Region, RegionCopy, StandbyPhase, Store
+from control.models import BucketStandby, Cell, ClusterToken, Node, Region, RegionCopy, StandbyPhase, Store, UsageLedger
 from control.naming import first_names
 from control.services import audit, region_status
 from control.services.buckets import bucket_phases, unclaimed_buckets
@@ -157,6 +158,7 @@ def _delete(status: RegionStatus, action: str, origin: AuditOrigin) -> None:
     row.delete()
     ClusterToken.objects.filter(region__in=[status.name, *row.former_names], used_by=None).delete()
     RegionCopy.objects.filter(region=status.name).delete()
+    UsageLedger.objects.filter(region=status.name, ended_at=None).update(ended_at=Now())
     audit.record(origin, action, status.name, before=before)
     publish_invalidation(InvalidationKind.EVERYTHING, status.name)
     event_targets.disable_undefined(origin=origin)

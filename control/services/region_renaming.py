@@ -29,6 +29,7 @@ from control.models import (
     PendingRewrite,
     Region,
     RegionCopy,
+    UsageLedger,
 )
 from control.naming import first_names, validate_region_name
 from control.services import audit
@@ -116,6 +117,8 @@ def finish(name: str, new_name: str, *, origin: AuditOrigin) -> list[str]:
             model.objects.filter(region=new_name).delete()  # They are left from a region that never had a node.
             model.objects.filter(region=name).update(region=new_name)
         confinement.follow_renaming(name, new_name)
+        ledgers = UsageLedger.objects.filter(region=name)
+        ledgers.exclude(ended_at__lt=region.created_at).update(region=new_name)  # Not those of a deleted namesake.
         for key in EncryptionKey.objects.select_for_update().filter(released_in__contains=[name]):
             key.released_in = sorted({*(key.released_in or ()), new_name} - {name})
             key.save(update_fields=["released_in"])

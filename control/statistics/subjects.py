@@ -27,7 +27,11 @@ def resolve_subject(region: str, *, bucket: str = "", tenant: str = "", node: st
     if sum(map(bool, (bucket, tenant, node))) > 1:
         raise InvalidArgument("bucket, tenant, node", bucket or tenant, "name one of them, or none for the region.")
     if bucket:
-        return bucket_subject(get_bucket(bucket).pk)
+        row = get_bucket(bucket)
+        if row.region.name != region:
+            advice = f"its statistics are in the region {row.region.name!r}. The usage report covers all regions."
+            raise InvalidArgument("bucket", bucket, advice)
+        return bucket_subject(row.pk)
     if tenant:
         return tenant_subject(get_tenant(tenant).pk)
     return node_subject(get_node(node, region=region).node_id) if node else REGION

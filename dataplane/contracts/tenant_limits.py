@@ -6,7 +6,7 @@ rates, for anonymous requests. None means unlimited, unless a field states other
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -18,7 +18,7 @@ MAX_BURST_SECONDS: Final = 60
 
 @dataclass(frozen=True, slots=True)
 class Quota:
-    """The storage quota of one bucket, or of all of a tenant's buckets in a region."""
+    """The storage quota of one bucket, or of all of a tenant's buckets."""
 
     bytes: int | None = None
     objects: int | None = None
@@ -60,3 +60,13 @@ def region_refusal(region: str, tenant: str, allowed: Iterable[str]) -> InvalidA
     """Return the error for new data of a tenant that is confined to other regions."""
     reason = f"the tenant {tenant!r} may keep data only in {', '.join(allowed) or 'no region'}, not in {region}."
     return InvalidArgument("region", region, reason)
+
+
+@dataclass(frozen=True, slots=True)
+class TenantShare:
+    """What a region needs to know of a tenant to enforce its quota."""
+
+    bucket_ids: Sequence[int]
+    """The tenant's buckets in this region."""
+    elsewhere: QuotaUsage = QuotaUsage(0, 0)
+    """What the other regions have last reported."""

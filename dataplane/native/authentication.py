@@ -26,6 +26,7 @@ from dataplane.contracts.principals import Credential, Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidCredential, InvalidToken
 from dataplane.native import client_metadata as client
 from dataplane.native.authorizer import NativeCaller
+from dataplane.native.interceptors.metering import usage_of_call
 from dataplane.native.interceptors.request_id import request_id
 from dataplane.ports import Directory
 from dataplane.runtime.clock import Clock
@@ -88,8 +89,9 @@ class CallAuthenticator:
     async def caller(self, context: Any) -> NativeCaller:
         """Authenticate a call and return its principal and origin. Raises the same errors as `principal`."""
         parsed = self.set_current_client(context)
+        principal = usage_of_call().caller = await self.holder(parsed.bearer, parsed.session_token)
         return NativeCaller(
-            await self.holder(parsed.bearer, parsed.session_token),
+            principal,
             parsed.address,
             parsed.scheme,
             parsed.headers,
@@ -105,7 +107,8 @@ class CallAuthenticator:
         Raises `InvalidToken`, `InvalidCredential` or `ExpiredToken`.
         """
         parsed = self.set_current_client(context)
-        return await self.holder(parsed.bearer, parsed.session_token)
+        principal = usage_of_call().caller = await self.holder(parsed.bearer, parsed.session_token)
+        return principal
 
     async def require_relations(self, context: Any, rights: Iterable[tuple[str, str]]) -> Principal:
         """Return the caller if it has all `rights`, each an action of the family `relation:` and an object type.

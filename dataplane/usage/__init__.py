@@ -1,1 +1,1 @@
-"""Enforces bucket and tenant quotas."""
+"""Enforces bucket and tenant quotas, and counts requests for usage reports."""

@@ -4,7 +4,8 @@ The database has the exact current usage. Each worker caches it and refreshes it
 worker has admitted an eighth of the remaining quota. Concurrent workers therefore exceed a quota by little more than
 their in-flight writes. Far below the quota, the usage is cached for longer.
 
-A write is never rejected because of cached usage, so a client can write again immediately after a delete.
+A write is never rejected because of cached usage, so a client can write again immediately after a delete. Only what
+a tenant stores in other regions is known with a delay, from their usage reports.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from types import TracebackType
 from typing import Final, Protocol
 
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.contracts.tenant_limits import UNLIMITED, Quota, QuotaUsage
+from dataplane.contracts.tenant_limits import UNLIMITED, Quota, QuotaUsage, TenantShare
 from dataplane.errors import StorageQuotaExceeded
 from dataplane.ports import Body, BodyDigests, Digest
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
@@ -35,7 +36,7 @@ STALE_HEADROOM_DIVISOR: Final = 8192
 MAX_CACHED_ACCOUNTS: Final = 25_000
 """The number of accounts that a worker caches before it evicts the idle ones among the oldest tenth."""
 
-BucketsOf = Callable[[int], Awaitable[Sequence[int]]]
+ShareOf = Callable[[int], Awaitable[TenantShare]]
 
 
 class UsageSource(Protocol):
@@ -196,11 +197,11 @@ class _GrowingBody:
 
 
 class QuotaEnforcer:
-    """Enforces quotas in one worker. `buckets_of` returns the IDs of a tenant's buckets in this region."""
+    """Enforces quotas in one worker. `share_of` looks a tenant up by its ID."""
 
-    def __init__(self, usage: UsageSource, buckets_of: BucketsOf, clock: Clock = SYSTEM_CLOCK) -> None:
+    def __init__(self, usage: UsageSource, share_of: ShareOf, clock: Clock = SYSTEM_CLOCK) -> None:
         self._usage = usage
-        self._buckets_of = buckets_of
+        self._share_of = share_of
         self._clock = clock
         self._accounts: dict[tuple[str, int], _Account] = {}
 
@@ -234,8 +235,9 @@ class QuotaEnforcer:
         return await self._usage.held([bucket_id])
 
     async def _tenant_usage(self, tenant_id: int) -> QuotaUsage:
-        usage = await self._usage.held(await self._buckets_of(tenant_id))
-        return QuotaUsage(usage.objects, usage.bytes + await self._usage.vector_bytes(tenant_id))
+        share = await self._share_of(tenant_id)
+        here, vector_bytes = await self._usage.held(share.bucket_ids), await self._usage.vector_bytes(tenant_id)
+        return QuotaUsage(here.objects + share.elsewhere.objects, here.bytes + vector_bytes + share.elsewhere.bytes)
 
 
 def _size_text(size: int) -> str:

@@ -91,8 +91,9 @@ THINGS: Final = (
     ManagedResource("Console users", ("adminuser",), ("users",), ("users",)),
     ManagedResource("REST tokens", "see the account menu", ("tokens", "drf_create_token"), ("token", "tokens")),
     ManagedResource("Audit trail", ("auditentry",), ("audit",), ("audit",)),
+    ManagedResource("Usage for invoices", ("usage",), ("usage",), ("usage",)),
     ManagedResource(
-        "Usage, requests, latency",
+        "Capacity, requests, latency",
         "see the charts on the overview, bucket, tenant and node pages",
         ("statistics",),
         ("statistics",),

@@ -100,6 +100,7 @@ LEASES: Final = (
     ((METADATA_SNAPSHOT,), "writes and checks [metadata snapshots](../operate/recover.md)"),
     (("journal",), "deletes old entries from the change journal (`JOURNAL_RETENTION_SECONDS`)"),
     ((USAGE,), "adds up the usage of buckets"),
+    (("class-usage",), "counts the bytes of each storage class for the usage report, after an upgrade or a recovery"),
     (("forget-uploads",), "deletes the records of completed uploads (`COMPLETED_UPLOAD_SECONDS`)"),
     (("abandoned-uploads",), "aborts abandoned multipart uploads (`ABANDONED_UPLOAD_SECONDS`)"),
     ((INHERITED_STATUS,), "clears the status `REPLICA` of objects that inherited it by overwriting a replica, once"),

@@ -5282,6 +5282,71 @@ paths:
           $ref: '#/components/responses/Conflict'
         default:
           $ref: '#/components/responses/Problem'
+  /api/v1/usage/:
+    get:
+      operationId: usage_retrieve
+      description: Return the usage of all regions for a range of days. A tenant admin
+        gets that of the tenant.
+      summary: Byte-hours, requests and transferred bytes for invoices
+      parameters:
+      - in: query
+        name: bucket
+        schema:
+          type: string
+          minLength: 1
+        description: Of this bucket only, which may have been deleted.
+      - in: query
+        name: by
+        schema:
+          type: string
+          minLength: 1
+        description: Some of tenant, bucket, region and day, with commas between them.
+          The default is tenant.
+      - in: query
+        name: from
+        schema:
+          type: string
+          minLength: 1
+        description: The first day, as 2026-01-01 in UTC. The default is the first
+          of the last day's month.
+      - in: query
+        name: region
+        schema:
+          type: string
+          minLength: 1
+        description: Of this region only. The default is all regions.
+      - in: query
+        name: tenant
+        schema:
+          type: string
+          minLength: 1
+        description: Of this tenant only, which may have been deleted.
+      - in: query
+        name: to
+        schema:
+          type: string
+          minLength: 1
+        description: The last day. The default is today.
+      tags:
+      - usage
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Usage'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        default:
+          $ref: '#/components/responses/Problem'
   /api/v1/users/:
     get:
       operationId: users_list
@@ -11766,6 +11831,119 @@ components:
         away: []
         leaving: []
         read_only: []
+    Usage:
+      type: object
+      properties:
+        from:
+          type: string
+          format: date
+        to:
+          type: string
+          format: date
+        complete:
+          type: boolean
+          description: False while a region has yet to report.
+        warnings:
+          type: array
+          items:
+            type: string
+        results:
+          type: array
+          items:
+            $ref: '#/components/schemas/UsageLine'
+      required:
+      - complete
+      - from
+      - results
+      - to
+      - warnings
+      example:
+        from: ''
+        to: ''
+        complete: false
+        warnings:
+        - ''
+        results:
+        - day: ''
+          region: us-east-1
+          tenant: acme
+          tenant_id: 0
+          bucket: photos
+          byte_hours: 0
+          byte_hours_by_class: {}
+          read_requests: 0
+          write_requests: 0
+          list_requests: 0
+          delete_requests: 0
+          other_requests: 0
+          failed_requests: 0
+          received_bytes: 0
+          sent_bytes: 0
+    UsageLine:
+      type: object
+      properties:
+        day:
+          type: string
+          format: date
+        region:
+          type: string
+        tenant:
+          type: string
+        tenant_id:
+          type: integer
+          description: Differs if a name was used again.
+        bucket:
+          type: string
+          description: Empty for vectors, and for requests without a bucket.
+        byte_hours:
+          type: integer
+        byte_hours_by_class:
+          type: object
+          additionalProperties:
+            type: integer
+        read_requests:
+          type: integer
+        write_requests:
+          type: integer
+        list_requests:
+          type: integer
+        delete_requests:
+          type: integer
+        other_requests:
+          type: integer
+        failed_requests:
+          type: integer
+        received_bytes:
+          type: integer
+        sent_bytes:
+          type: integer
+      required:
+      - byte_hours
+      - byte_hours_by_class
+      - delete_requests
+      - failed_requests
+      - list_requests
+      - other_requests
+      - read_requests
+      - received_bytes
+      - sent_bytes
+      - write_requests
+      example:
+        day: ''
+        region: us-east-1
+        tenant: acme
+        tenant_id: 0
+        bucket: photos
+        byte_hours: 0
+        byte_hours_by_class: {}
+        read_requests: 0
+        write_requests: 0
+        list_requests: 0
+        delete_requests: 0
+        other_requests: 0
+        failed_requests: 0
+        received_bytes: 0
+        sent_bytes: 0
     User:
       type: object
       description: Unknown fields and changes of fixed settings are rejected. A response

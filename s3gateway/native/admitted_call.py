@@ -15,6 +15,7 @@ from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError, InvalidArgument, NoSuchUpload
 from dataplane.native.authorizer import PlannedCopy
+from dataplane.native.interceptors.metering import usage_of_call
 from dataplane.objects.download import Download
 from dataplane.personaldb.shared_group import SharedGroup
 from dataplane.ports import Slice
@@ -220,6 +221,7 @@ class AdmittedCall:
 
     async def sending(self, count: int) -> None:
         self.sent_bytes += count
+        usage_of_call().sent_bytes += count
         flight = self._call.flight
         flight.touch()
         if flight.traffic is not None and flight.traffic.download is not None:

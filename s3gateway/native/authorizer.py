@@ -19,6 +19,7 @@ from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import DomainError, InvalidArgument, Overloaded, WrongRegion
 from dataplane.native.authorizer import AccessRequest, NativeCaller, WatchScope
+from dataplane.native.interceptors.metering import usage_of_call
 from dataplane.runtime.fairness.loop_turns import end_step
 from dataplane.telemetry import metrics
 from s3gateway.access_logs.lines import is_change
@@ -115,6 +116,7 @@ class NativeAuthorizer:
             check_bucket_name(context.bucket_name)
         if operation.needs_bucket:
             context.bucket = await call.find_bucket(context.bucket_name)
+            usage_of_call().bucket = context.bucket
         if operation.scope is not ResourceScope.OBJECT or context.key:
             check_key(context.key)
             await call.authorization.before_lookup()

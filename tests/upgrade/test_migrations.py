@@ -92,6 +92,7 @@ HARMLESS = {
             "version_part",
         ]
     },
+    ("metadata.0071_usage", "object_version"): "adds triggers, which read no existing row",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
     ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",

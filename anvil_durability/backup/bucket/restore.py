@@ -107,7 +107,7 @@ class BucketRestore:
     ) -> None:
         self._options = destination.options
         self._open_stores = destination.open_stores
-        self._buckets_of = destination.buckets_of
+        self._share_of = destination.share_of
         self._target = target
         self._manifest = manifest
         self._envelope = Envelope(KeyRing(*self._options.secret_keys))
@@ -126,7 +126,7 @@ class BucketRestore:
             changed = await in_thread(changed_names, self._tables, saved)
             await in_thread_to_end(remove_former_tenants, connection, changed, self._report)
             async with self._open_stores() as stores:
-                quotas = QuotaEnforcer(UsageRows(stores.pool), self._buckets_of)
+                quotas = QuotaEnforcer(UsageRows(stores.pool), self._share_of)
                 _, versions, size = await in_thread_to_end(objects.totals, connection)
                 try:
                     async with quotas.reserve_quota(bucket, objects=versions, size=size) as reservation:

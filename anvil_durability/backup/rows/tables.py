@@ -20,6 +20,7 @@ from dataplane.erasure.stripes import SEAL_BYTES
 from dataplane.jobs.key_usage import NAME as KEY_USES
 from dataplane.metadata.database.tables import (
     BLOB,
+    CLASS_CHANGE,
     COMPRESSION_CHANGE,
     COMPRESSION_SAVING,
     INDEX_DOCUMENT,
@@ -39,6 +40,10 @@ from dataplane.metadata.database.tables import (
     TRACE_WATCHER,
     TRACED,
     UPLOAD_PART,
+    USAGE_BATCH,
+    USAGE_DAY,
+    USAGE_LEDGER,
+    USAGE_WRITER,
     VERSION_PART,
 )
 from dataplane.metadata.models.region import DEPLOYMENT_LEASE
@@ -61,6 +66,7 @@ _EXCLUDED_TABLES: Final = {
     REGIONAL_ALIAS: {
         INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,
         PACK_STATE, STAGED_VERSION, TIER_COPY, TRACE_WATCHER, TRACED, COMPRESSION_CHANGE, COMPRESSION_SAVING,
+        CLASS_CHANGE, USAGE_BATCH, USAGE_DAY, USAGE_LEDGER, USAGE_WRITER,
         "global_copy", "global_copy_change", "region_label", "store_number",
     },
 }  # fmt: skip

@@ -23,6 +23,7 @@ from control.admin.confirmation import (
 )
 from control.admin.monitoring.log_lines import log_urls
 from control.admin.monitoring.trace import trace_urls
+from control.admin.monitoring.usage_page import usage_urls
 from control.admin.operations.cluster import cluster_urls
 from control.admin.operations.repair import repair_urls
 from control.admin.tenancy import tenant_of
@@ -143,7 +144,7 @@ class NodeAdmin(ChartedAdmin, ConsoleAdmin):
     )  # fmt: skip
 
     def get_urls(self) -> list[URLPattern]:
-        return [*cluster_urls(self), *trace_urls(self), *log_urls(self), *super().get_urls()]
+        return [*cluster_urls(self), *trace_urls(self), *log_urls(self), *usage_urls(self), *super().get_urls()]
 
 
 class StoreChangeForm(ServiceForm):

@@ -17,6 +17,7 @@ from dataplane.metadata.models import (
     BlobUserRow,
     BucketStateRow,
     BucketUsageRow,
+    ClassChangeRow,
     CompressionChangeRow,
     CompressionSavingRow,
     IcebergNamespaceRow,
@@ -50,6 +51,10 @@ from dataplane.metadata.models import (
     TraceWatcherRow,
     UploadPartRow,
     UploadRow,
+    UsageBatchRow,
+    UsageDayRow,
+    UsageLedgerRow,
+    UsageWriterRow,
     UserLeaseRow,
     VectorBucketRow,
     VectorIndexRow,
@@ -89,6 +94,7 @@ BLOB = BlobRow._meta.db_table
 BLOB_USER = BlobUserRow._meta.db_table
 BUCKET_STATE = BucketStateRow._meta.db_table
 BUCKET_USAGE = BucketUsageRow._meta.db_table
+CLASS_CHANGE = ClassChangeRow._meta.db_table
 COMPRESSION_CHANGE = CompressionChangeRow._meta.db_table
 COMPRESSION_SAVING = CompressionSavingRow._meta.db_table
 ICEBERG_NAMESPACE = IcebergNamespaceRow._meta.db_table
@@ -125,6 +131,10 @@ TRACED = TracedRow._meta.db_table
 TRACE_WATCHER = TraceWatcherRow._meta.db_table
 UPLOAD = UploadRow._meta.db_table
 UPLOAD_PART = UploadPartRow._meta.db_table
+USAGE_BATCH = UsageBatchRow._meta.db_table
+USAGE_DAY = UsageDayRow._meta.db_table
+USAGE_LEDGER = UsageLedgerRow._meta.db_table
+USAGE_WRITER = UsageWriterRow._meta.db_table
 USER_LEASE = UserLeaseRow._meta.db_table
 VECTOR_ITEM = VectorItemRow._meta.db_table
 VECTOR_BUCKET = VectorBucketRow._meta.db_table

@@ -88,7 +88,7 @@ async def recount(pool: MetadataPool, lease: Lease) -> None:
             logger.info("The usage of all buckets was counted again", extra={"corrected_since_start": corrected})
             return
         [(bucket_id,)] = following
-        versions, size = await _difference(pool, bucket_id)
+        [(versions, size)] = await read_slowly(pool, DIFFERENCE, {"bucket_id": bucket_id})
         corrected += bool(versions or size)
         await _write(pool, lease, CORRECT, {**position, "bucket_id": bucket_id, "versions": versions, "bytes": size})
 
@@ -100,10 +100,10 @@ async def _write(pool: MetadataPool, lease: Lease, query: bytes, parameters: dic
     await write_under_lease(pool, lease, write, what="the usage of buckets")
 
 
-async def _difference(pool: MetadataPool, bucket_id: int) -> tuple[int, int]:
+async def read_slowly(pool: MetadataPool, query: bytes, parameters: dict[str, Any]) -> list[tuple[Any, ...]]:
+    """Return the rows of a query that may count versions for hours."""
     async with pool.connection() as connection, connection.transaction():
         with connection.extended_timeout(COUNT_TIMEOUT_SECONDS):
             await connection.execute(EXTEND_TIMEOUT)
-            cursor = await connection.execute(DIFFERENCE, {"bucket_id": bucket_id})
-            [(versions, size)] = await cursor.fetchall()
-            return versions, size
+            cursor = await connection.execute(query, parameters)
+            return await cursor.fetchall()

@@ -41,6 +41,7 @@ from dataplane.metadata.models.text_index import IndexDocumentRow, IndexPassageR
 from dataplane.metadata.models.tier import BlobUserRow, TierCopyRow, TierRow
 from dataplane.metadata.models.trace import TracedRow, TraceWatcherRow
 from dataplane.metadata.models.upload import UploadPartRow, UploadRow
+from dataplane.metadata.models.usage import ClassChangeRow, UsageBatchRow, UsageDayRow, UsageLedgerRow, UsageWriterRow
 from dataplane.metadata.models.user_lease import UserLeaseRow
 from dataplane.metadata.models.vector import VectorBucketRow, VectorIndexRow, VectorItemRow
 
@@ -50,6 +51,7 @@ __all__ = [
     "BlobUserRow",
     "BucketStateRow",
     "BucketUsageRow",
+    "ClassChangeRow",
     "ClosedKeyRow",
     "CompressionChangeRow",
     "CompressionSavingRow",
@@ -88,6 +90,10 @@ __all__ = [
     "TracedRow",
     "UploadPartRow",
     "UploadRow",
+    "UsageBatchRow",
+    "UsageDayRow",
+    "UsageLedgerRow",
+    "UsageWriterRow",
     "UserLeaseRow",
     "VectorBucketRow",
     "VectorIndexRow",

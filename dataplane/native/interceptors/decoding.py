@@ -13,6 +13,8 @@ from typing import Any
 from google.protobuf.message import DecodeError
 
 from dataplane.errors import InvalidArgument
+from dataplane.native.interceptors.metering import usage_of_call
+from dataplane.native.zero_copy import ZeroCopyChunk, data_buffers
 
 
 class _Undecodable:
@@ -46,11 +48,17 @@ def require_decoded(message: Any) -> Any:
 
 
 class CheckedMessages:
+    """The messages of an upload, whose data counts as received."""
+
     def __init__(self, messages: AsyncIterator[Any]) -> None:
         self._next = messages.__anext__
+        self._usage = usage_of_call()
 
     def __aiter__(self) -> AsyncIterator[Any]:
         return self
 
     async def __anext__(self) -> Any:
-        return require_decoded(await self._next())
+        message = require_decoded(await self._next())
+        if isinstance(message, ZeroCopyChunk) or hasattr(message, "data"):  # Reflection streams other messages.
+            self._usage.received_bytes += sum(map(len, data_buffers(message)))
+        return message

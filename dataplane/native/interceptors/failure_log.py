@@ -2,27 +2,19 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from dataplane.errors import DomainError
+from dataplane.native.interceptors.metrics import http_status
 from dataplane.native.interceptors.request_id import request_id
 from dataplane.telemetry.current_client import current_address
 from dataplane.telemetry.failed_requests import Failure, FailureLog, kind_of
 
-_HTTP_STATUSES: Final = {
-    "UNAUTHENTICATED": 401,
-    "PERMISSION_DENIED": 403,
-    "NOT_FOUND": 404,
-    **dict.fromkeys(("INTERNAL", "UNKNOWN", "UNAVAILABLE", "DATA_LOSS", "DEADLINE_EXCEEDED"), 500),
-}
-"""The equivalents of gRPC statuses. The others correspond to 400."""
 _log = FailureLog()
 
 
 def log_failed_call(method: str, code: str, error: BaseException) -> None:
     if not isinstance(error, Exception):
         return  # A cancellation is how a stream ends.
-    status = _HTTP_STATUSES.get(code, 400)
+    status = http_status(code)
     kind = kind_of(status, is_anonymous=status == 401, code=type(error).__name__)
     if _log.admits(kind):
         failure = Failure.of(error, status) if isinstance(error, DomainError) else Failure(type(error).__name__)

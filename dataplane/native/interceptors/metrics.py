@@ -13,6 +13,14 @@ from dataplane.telemetry.metrics import NATIVE_REQUEST_SECONDS, NATIVE_REQUESTS
 
 _NAMES: Final = {status.value[0]: status.name for status in grpc.StatusCode}
 _LABEL_CACHE_SIZE: Final = 1024
+_HTTP_STATUSES: Final = {
+    "OK": 200,
+    "CANCELLED": 200,  # This is how a client ends a stream.
+    "UNAUTHENTICATED": 401,
+    "PERMISSION_DENIED": 403,
+    "NOT_FOUND": 404,
+    **dict.fromkeys(("INTERNAL", "UNKNOWN", "UNAVAILABLE", "DATA_LOSS", "DEADLINE_EXCEEDED"), 500),
+}
 
 
 @lru_cache(_LABEL_CACHE_SIZE)
@@ -28,6 +36,11 @@ def _seconds(method: str) -> Callable[[float], None]:
 def count_call(method: str, code: str, seconds: float) -> None:
     _requests(method, code)(1)
     _seconds(method)(seconds)
+
+
+def http_status(code: str) -> int:
+    """Return the equivalent of a gRPC status."""
+    return _HTTP_STATUSES.get(code, 400)
 
 
 def status_name(code: Any, default: grpc.StatusCode = grpc.StatusCode.OK) -> str:

@@ -12,6 +12,7 @@ from dataplane.errors import InvalidArgument, NoSuchKey
 from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.authorizer import AccessRequest, AuthorizedCall, Authorizer
+from dataplane.native.interceptors.metering import usage_of_call
 from dataplane.native.v1 import personaldb_pb2 as messages
 from dataplane.native.v1 import personaldb_pb2_grpc as service
 from dataplane.personaldb.postgres.group_rows import StoredEntry
@@ -48,6 +49,7 @@ class PersonalDbServicer(service.PersonalDbServiceServicer):
                 last = head.group.head_index
                 await context.write(messages.ReadEntriesResponse(group=_group(head)))
             for entry in entries:
+                usage_of_call().sent_bytes += len(entry.payload or b"")
                 await context.write(messages.ReadEntriesResponse(entry=_entry(request.name, entry)))
             after += len(entries)
 
@@ -55,6 +57,7 @@ class PersonalDbServicer(service.PersonalDbServiceServicer):
         kind = _KINDS.get(request.kind)
         if kind is None:
             raise InvalidArgument("kind", request.kind, "it is CHANGESET, SCHEMA or SNAPSHOT")
+        usage_of_call().received_bytes += len(request.payload)
         async with self._admit("SubmitPersonalDb", request, context) as admitted:
             entry = await admitted.shared_group.submit(
                 request.index, request.previous, kind, request.payload, request.payload_sha256

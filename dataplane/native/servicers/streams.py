@@ -24,6 +24,7 @@ from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.authorizer import AccessRequest, AuthorizedCall, Authorizer, NativeCaller
 from dataplane.native.changes import change_number
+from dataplane.native.interceptors.metering import usage_of_call
 from dataplane.native.message_body import MessageBody
 from dataplane.native.stream_records import (
     FOLDER,
@@ -59,6 +60,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
     async def AppendRecord(self, request: messages.AppendRecordRequest, context: Any) -> messages.AppendRecordResponse:
         if not 1 <= len(request.data) <= values.MAX_PIECE_BYTES:
             raise InvalidArgument("data", f"{len(request.data)} bytes", f"a record has 1 to {values.MAX_PIECE_BYTES}")
+        usage_of_call().received_bytes += len(request.data)
         token = values.put_token_of(request)
         fence = Fence(request.lease, request.lease_token) if request.lease else None
         caller, bucket = await self._authorize_write(request, context)

@@ -74,6 +74,7 @@ COMMANDS: Final = (
     "apply {folder}/apply.yaml",
     f"describe {_TENANT}",
     f"statistics_show {_TENANT}",
+    f"usage {_TENANT}",
     "verify source",
     "trace --seconds 1",
     "server_key_status",
@@ -138,11 +139,12 @@ EXEMPT_JOBS: Final = {
     ),
     "It runs only with several regions, and reads the rows that have changed.": "global-copy",
     "It works only with several regions, and reads only the buckets that have a standby.": "standbys",
+    "It compares all buckets' totals by design, and reads no object.": "usage-ledger",
     "It measures the machine, and reads no rows.": "measure-flush measure-scheduling",
     "They work only on a nearly full drive, and on whole files by design.": "shrink-database free-removed-wal",
     "It reads a status file, and no rows.": "database-ports",
     "It processes the whole deployment by design.": (
-        "clock content-encryption inherited-status metadata-snapshot server-key-rewrap"
+        "class-usage clock content-encryption inherited-status metadata-snapshot server-key-rewrap"
     ),
     "It reads the deletions that wait for snapshots, and only while a drive is more than half full.": "snapshot-holds",
     "It runs only together with the snapshots, and reads their lease.": "metadata-snapshot-age",

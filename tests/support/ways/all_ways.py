@@ -67,7 +67,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "They count, or remove records that no request can reach any more.": (
         "task DeleteBucket",
-        *(f"lease {name}" for name in ("journal", "usage", "forget-uploads", "server-key")),
+        *(f"lease {name}" for name in ("journal", "usage", "class-usage", "forget-uploads", "server-key")),
         *(f"lease {name}" for name in ("held-shards", "repair-rate", "healing-tally", "client-load", "clock-offsets")),
         *(f"lease {name}" for name in ("lost-versions", "location", "paused-copy", "skipped-settings")),
         "lease lifecycle-counts",

@@ -12,6 +12,7 @@ from typing import Final
 
 from anvil_durability.databases.in_thread import in_thread
 from anvil_site.node.features.monitoring.trace import TraceCollector
+from anvil_site.node.features.monitoring.usage import UsageWriter
 from control.statistics import sources
 from control.statistics.sources import DriveUsage
 from dataplane.errors import DomainError
@@ -53,13 +54,15 @@ class TrafficWriter:
         self._clock = clock
         self._has_traffic = asyncio.Event()
         self.traffic = TrafficCounter(self._has_traffic.set)
+        self.usage = UsageWriter(rows.pool)
         self._unwritten: dict[tuple[datetime, str], RequestTotals] = {}
 
     async def run(self) -> None:
-        """Write statistics and serve request traces until cancelled, then flush the remaining statistics."""
+        """Write statistics and usage, and serve request traces, until cancelled. Then flush the remaining counts."""
         async with asyncio.TaskGroup() as group:
             group.create_task(TraceCollector(TraceRows(self._rows.pool), self._node_id, self.traffic).run())
             group.create_task(self._write_all())
+            group.create_task(self.usage.run())
 
     async def _write_all(self) -> None:
         try:

@@ -17,7 +17,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.resources import usable_resources
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
-from anvil_site.node.engine import Engine, open_engine, tenant_buckets_lookup, write_settings
+from anvil_site.node.engine import Engine, open_engine, tenant_share_lookup, write_settings
 from anvil_site.node.inspection import local_stores, open_inspection
 from anvil_site.node.processes.running_node import RunningNode
 from dataplane.crypto.keys import KeyRing
@@ -42,7 +42,7 @@ def backup_task(options: Options, engine: Engine) -> TaskDefinition:
 
 def restore_destination(options: Options, node: RunningNode) -> RestoreDestination:
     open_stores = partial(_open_for_writing, options, node)
-    return RestoreDestination(options, open_stores, write_settings(options), tenant_buckets_lookup(options.region))
+    return RestoreDestination(options, open_stores, write_settings(options), tenant_share_lookup(options.region))
 
 
 @asynccontextmanager

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 import pytest
 
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.contracts.tenant_limits import Quota, Quotas, QuotaUsage
+from dataplane.contracts.tenant_limits import Quota, Quotas, QuotaUsage, TenantShare
 from dataplane.errors import StorageQuotaExceeded
 from dataplane.objects.bytes_body import BytesBody
 from dataplane.ports import Body
@@ -27,7 +27,7 @@ class Region:
         self.held_bytes = self.held_objects = 0
         self.looks: list[Sequence[int]] = []
         self.seconds = 0.0
-        self.keeper = QuotaEnforcer(self, self.buckets_of, self)
+        self.keeper = QuotaEnforcer(self, self.share_of, self)
 
     async def held(self, bucket_ids: Sequence[int]) -> QuotaUsage:
         self.looks.append(bucket_ids)
@@ -37,8 +37,8 @@ class Region:
     async def vector_bytes(self, tenant_id: int) -> int:
         return 0
 
-    async def buckets_of(self, tenant_id: int) -> Sequence[int]:
-        return [7, 8]
+    async def share_of(self, tenant_id: int) -> TenantShare:
+        return TenantShare([7, 8])
 
     def now(self) -> datetime:
         raise AssertionError("ages are durations")
@@ -130,7 +130,7 @@ async def test_writes_in_the_air_count_and_failed_ones_do_not(region: Region) ->
 
 async def test_many_workers_pass_over_a_quota_by_nothing_as_long_as_they_take_turns(region: Region) -> None:
     """Each knows only what it wrote itself since its last look."""
-    bucket, workers = with_quota(10_000), [QuotaEnforcer(region, region.buckets_of, region) for _ in range(8)]
+    bucket, workers = with_quota(10_000), [QuotaEnforcer(region, region.share_of, region) for _ in range(8)]
     written = 0
     while len(workers) > 0:
         for worker in tuple(workers):
@@ -182,7 +182,7 @@ async def test_a_body_without_a_length_is_stopped_where_the_quota_ends(region: R
 async def test_copies_on_many_workers_do_not_outrun_the_cached_usage(region: Region) -> None:
     """A copy shares its source's data, so it adds gigabytes within milliseconds."""
     bucket = with_quota(1 << 40)
-    workers = [QuotaEnforcer(region, region.buckets_of, region) for _ in range(64)]
+    workers = [QuotaEnforcer(region, region.share_of, region) for _ in range(64)]
     for region.keeper in workers:
         await region.write(bucket, 1)
     for region.keeper in workers * 20:
