@@ -34,6 +34,7 @@ from s3gateway.cors import (
     reply_headers,
     signed_origin_headers,
 )
+from s3gateway.delegation.replica_messages import REPLICA_PATH
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.headers import Header, check_header_size
@@ -154,6 +155,9 @@ class Pipeline:
         if call.request.raw_path == PROOF_PATH:
             call.context.is_counted_elsewhere = True
             return receiver.prove_certificate(call.request)
+        if call.request.raw_path == REPLICA_PATH and (receive_replica := self._services.replica_receiver) is not None:
+            call.context.is_counted_elsewhere = True
+            return await receive_replica(call.stream, call.flight)
         routing = receiver.unwrap(call.request, now_seconds)
         call.context.is_counted_elsewhere = routing.reads_source
         if routing.native_credentials:

@@ -5,6 +5,7 @@ Add new ones here and where `GatewayServices` is constructed.
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from dataplane.personaldb.groups import PersonalDbStore
     from dataplane.ports import Accounts, Directory, WebhookRegistry
     from dataplane.relations.port import PermissionSource
+    from dataplane.replication.bucket_target import OtherRegions
     from dataplane.search.semantic import SemanticSearchService
     from dataplane.search.service import SearchService
     from dataplane.search.vectors.store import VectorStore
@@ -24,6 +26,9 @@ if TYPE_CHECKING:
     from dataplane.telemetry.traffic import TrafficCounter
     from dataplane.watch.watches import WatchManager
     from s3gateway.access_logs.recorder import AccessLogRecorder
+    from s3gateway.admission.inflight import InflightRequest
+    from s3gateway.http.response import Response
+    from s3gateway.http.stream import RequestStream
     from s3gateway.regions.receiver import RegionReceiver
     from s3gateway.regions.relay import RegionRelay
     from s3gateway.select.queries import QueryRunner
@@ -58,6 +63,10 @@ class GatewayServices:
     """The proxy for buckets in other regions. Without it, clients are redirected."""
     receiver: RegionReceiver | None = None
     """The verifier of the requests that other regions forward."""
+    replica_sender: OtherRegions | None = None
+    """The way to the destinations of replication rules in other regions."""
+    replica_receiver: Callable[[RequestStream, InflightRequest], Awaitable[Response]] | None = None
+    """The writer of the replicas that other regions send."""
     monitoring: MinioMonitoring | None = None
     traffic: TrafficCounter | None = None
     """The request counters behind the traffic charts."""

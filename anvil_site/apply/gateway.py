@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 from collections.abc import Callable, Collection, Mapping
+from contextlib import aclosing
 from datetime import datetime
 from typing import Any, TypeVar, cast
 
@@ -18,6 +19,7 @@ from django.db import connections
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.region_names import former_region_names
+from anvil_site.node.features.buckets.replication import replica_sender
 from control.deployment import get_deployment
 from control.directory.lookups import DjangoDirectory
 from control.directory.orm_threads import OrmThreadPool
@@ -135,6 +137,7 @@ class _AccessLogs:
 class SettingsGateway:
     def __init__(self, options: Options, actor: str) -> None:
         self._actor = actor
+        self._options = options
         self._access_logs = _AccessLogs(round(options.access_log_roll_seconds))
         self._settings = GatewaySettings(
             former_regions=former_region_names(),
@@ -155,14 +158,24 @@ class SettingsGateway:
             accountless_tenant=self._settings.accountless_tenant,
             threads=_CallingThread("apply", 1, repeatable=False),
         )
-        services = settings_services(directory, _BucketStates(), self._settings, self._access_logs, _Destinations())
+        sender = replica_sender(self._options)
+        services = settings_services(
+            directory, _BucketStates(), self._settings, self._access_logs, _Destinations(), regions=sender
+        )
 
         async def run() -> Response:
             if (record := await directory.bucket(bucket)) is None:
                 raise NoSuchBucket(bucket)
-            return await call_as_owner(
-                services, operation, record, actor=self._actor, query=query, headers=headers or {}, body=body.encode()
-            )
+            async with aclosing(sender):
+                return await call_as_owner(
+                    services,
+                    operation,
+                    record,
+                    actor=self._actor,
+                    query=query,
+                    headers=headers or {},
+                    body=body.encode(),
+                )
 
         try:
             return async_to_sync(run)()

@@ -48,7 +48,7 @@ from anvil_site.node.features.access.server_keys import server_key_jobs
 from anvil_site.node.features.buckets.access_logs import access_log_job
 from anvil_site.node.features.buckets.lifecycle import lifecycle_job, lifecycle_task
 from anvil_site.node.features.buckets.notifications import open_notification_jobs
-from anvil_site.node.features.buckets.replication import remote_destinations, replication_jobs
+from anvil_site.node.features.buckets.replication import replication_jobs
 from anvil_site.node.features.buckets.standbys import StandbyJob
 from anvil_site.node.features.monitoring.log_delivery import NodeLogShipper
 from anvil_site.node.features.monitoring.statistics import StatisticsJob
@@ -193,9 +193,7 @@ def _event_jobs(
     """Return the jobs and task kinds that react to object changes, such as notifications, replication and indexing."""
     pool = engine.metadata.pool
     notifications, deliveries = open_notification_jobs(options, pool, keeper, stack)
-    remote = remote_destinations()
-    stack.push_async_callback(remote.close)
-    replicating, replicate = replication_jobs(options, engine, delegates, keeper, remote)
+    replicating, replicate = replication_jobs(options, engine, delegates, keeper, stack)
     embedding_jobs, embedding_tasks = stack.enter_context(open_embedding_jobs(options, engine))
     projecting = projections_job(engine, delegates, keeper, stack)
     words = stack.enter_context(open_search_backend(options, pool))

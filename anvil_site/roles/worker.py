@@ -12,7 +12,7 @@ import logging
 import os
 import signal
 from collections.abc import AsyncIterator, Callable, Coroutine
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -54,6 +54,7 @@ from anvil_site.node.features.access.console_store import store_access
 from anvil_site.node.features.access.forwarding import Forwarding, open_forwarding
 from anvil_site.node.features.access.native_forwarding import NativeForwarding
 from anvil_site.node.features.buckets.notifications import WebhookRegistry
+from anvil_site.node.features.buckets.replication import replica_sender, with_replica_receiver
 from anvil_site.node.features.buckets.standbys import StandbyEndpoint
 from anvil_site.node.features.buckets.watches import open_watches
 from anvil_site.node.features.monitoring.statistics import TrafficWriter
@@ -316,11 +317,14 @@ async def _open_gateway(
             personal_dbs=personal_dbs,
             relay=forwarding.relay,
             receiver=forwarding.receiver,
+            replica_sender=await stack.enter_async_context(aclosing(replica_sender(options))),
             monitoring=monitoring,
             traffic=traffic.traffic,
             meter=traffic.usage.meter,
         )
-        yield S3Gateway(services, bind_request_id=logs.request_id.set)
+        yield S3Gateway(
+            with_replica_receiver(services, options, engine, directory), bind_request_id=logs.request_id.set
+        )
 
 
 def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoints) -> GatewaySettings:

@@ -444,8 +444,8 @@ QUOTA: Final = SettingsTab(
 REPLICATION: Final = SettingsTab(
     name="replication",
     title="Replication",
-    about="Replication rules copy new versions to another bucket of this tenant, or to a bucket at a remote. "
-    "Versioning must be enabled. Rules that you save here stop if you lose access.",
+    about="Replication rules copy new versions to another bucket of this tenant in any region, or to a bucket at a "
+    "remote. Versioning must be enabled. Rules that you save here stop if you lose access.",
     parameter="replication",
     operation="PutBucketReplication",
     empty="<ReplicationConfiguration><Role/></ReplicationConfiguration>",
@@ -465,7 +465,7 @@ REPLICATION: Final = SettingsTab(
                 "Replicate to",
                 ("Destination/Remote",),
                 SettingKind.CHOICE,
-                {"": "This region"},
+                {"": "A bucket of this tenant, in any region"},
                 suggests="remotes",
             ),
             SettingField(

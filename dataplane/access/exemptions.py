@@ -30,7 +30,7 @@ class ExemptWork(enum.StrEnum):
     """A kind of work that can be exempt from a rule. The values are the names used in the manual."""
 
     LOG_DELIVERY = "delivery of access logs"
-    REPLICA_WRITES = "writing replicas in the region"
+    REPLICA_WRITES = "writing replicas without a remote"
     STANDBY = "a bucket's standby"
     LIFECYCLE = "lifecycle rules"
     ABANDONED_UPLOADS = "removal of abandoned uploads"

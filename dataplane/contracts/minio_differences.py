@@ -81,8 +81,8 @@ class MinioDifference(enum.Enum):
     REPLICATION_RULES = Refusal(
         tuple(f"mc replicate {each}" for each in ("add", "update", "list", "import", "remove --id")),
         "Anvil does not support MinIO's remote targets or its DeleteReplication element.",
-        "Register another store with `anvil admin remotes create`, set rules with `aws s3api put-bucket-replication`, "
-        "and read them with `mc replicate export`.",
+        "Set rules with `aws s3api put-bucket-replication`, and read them with `mc replicate export`. Only another "
+        "tenant or store must first be registered, with `anvil admin remotes create`.",
         "use/replication.md",
         ("set-remote-target", "list-remote-targets", "remove-remote-target"),
     )

@@ -14,6 +14,7 @@ from typing import Protocol
 from dataplane.access.mandates import Mandate
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import NO_CONDITIONS, ObjectVersion, WriteConditions
+from dataplane.objects.reread import ForeignContent
 
 IsReplicated = Callable[[str, str | None], Awaitable[bool]]
 """A callback that returns whether a source object, by key and version id, is replicated to the same destination."""
@@ -86,11 +87,13 @@ class Delegate(Protocol):
         version_id: str,
         is_replicated: IsReplicated,
         storage_class: str = "",
+        content: ForeignContent | None = None,
     ) -> list[str]:
         """Copy `source`, from `open_original`, to its key in `bucket`, where it gets the id `version_id`.
 
         Return a sentence for each attribute that the destination's rules left out, such as a public ACL. An object
         with a retention or a legal hold raises `ObjectLockDisabled` if the destination has no object lock.
+        A source in another region comes with its `content`.
         """
         ...
 

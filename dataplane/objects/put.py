@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from itertools import accumulate
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
@@ -13,6 +15,7 @@ from dataplane.contracts.objects import (
     NewVersion,
     ObjectAttributes,
     ObjectVersion,
+    PartRecord,
     RenameRequest,
     WriteConditions,
     WriteKind,
@@ -23,7 +26,7 @@ from dataplane.objects.commit import Committer
 from dataplane.objects.get import require_content
 from dataplane.objects.ingest import Ingest, StoredBody
 from dataplane.objects.metadata_port import MetadataPort
-from dataplane.objects.reread import StoredDataReader
+from dataplane.objects.reread import ForeignContent, PartOutline, StoredDataReader
 from dataplane.objects.results import PutResult
 from dataplane.objects.settings import MAX_PART_BYTES, ObjectSettings
 from dataplane.objects.sse import encrypt_checksums, is_unencrypted, kept_etag, require_object_key, shares_bytes
@@ -169,8 +172,26 @@ class PutService:
         )
         committed = None if needs_shards else await self._share(bucket, encrypt_checksums(new), conditions)
         if committed is None:
-            rewrite = self._rewrite_parts if source.parts else self._rewrite_blob
-            committed = await rewrite(source, bucket, encrypt_checksums(new), conditions)
+            committed = await self._rewrite(source, bucket, encrypt_checksums(new), conditions)
+        return PutResult(new.etag, committed.version_id, new.checksum, new.size, committed.last_modified)
+
+    async def copy_foreign(
+        self,
+        source: ObjectVersion,
+        content: ForeignContent,
+        bucket: BucketRecord,
+        attributes: ObjectAttributes,
+        conditions: WriteConditions,
+    ) -> PutResult:
+        """Copy an unsealed version of another region to its key. It keeps its parts and its ETag as in `copy`."""
+        if len(content.parts) < 2 or attributes.seal is not None:
+            body = content.body(source.size, None if source.checksum is None else source.checksum.algorithm)
+            return await self.put(bucket, source.key, body, attributes, conditions=conditions, kind=WriteKind.COPY)
+        new = NewVersion(
+            bucket.id, source.key, source.size, source.etag, attributes, source.checksum, kind=WriteKind.COPY
+        )
+        bodies = ((part, content.body(part.size)) for part in content.parts)
+        committed = await self._write_parts(bodies, bucket, new, conditions)
         return PutResult(new.etag, committed.version_id, new.checksum, new.size, committed.last_modified)
 
     async def _share(self, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions) -> CommitResult | None:
@@ -211,15 +232,26 @@ class PutService:
                 conditions, key, exists=True, etag=found.etag, created=found.last_modified, size=found.size
             )
 
-    async def _rewrite_blob(
+    async def _rewrite(
         self, source: ObjectVersion, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions
     ) -> CommitResult:
-        stored = await self._store_range(source, 0, source.size, bucket, new)
+        if new.parts:
+            starts = accumulate((part.size for part in new.parts), initial=0)
+            bodies = (
+                (part, self._reread.body(source, start, start + part.size, None))
+                for part, start in zip(new.parts, starts, strict=False)
+            )
+            return await self._write_parts(bodies, bucket, new, conditions)
+        stored = await self._store_blob(self._reread.body(source, 0, source.size, None), bucket, new)
         new = replace(new, blob=stored.blob, owed_shards=stored.owed_shards, shared=False)
         return await self._committer.commit(stored, partial(self._metadata.put, bucket, new, conditions))
 
-    async def _rewrite_parts(
-        self, source: ObjectVersion, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions
+    async def _write_parts(
+        self,
+        bodies: Iterable[tuple[PartRecord | PartOutline, Body]],
+        bucket: BucketRecord,
+        new: NewVersion,
+        conditions: WriteConditions,
     ) -> CommitResult:
         """Commit `new` with a new blob for each part.
 
@@ -229,26 +261,23 @@ class PutService:
         attributes = replace(new.attributes, retain_until=None, lock_mode="", legal_hold=None, acl="")
         upload = await self._metadata.create_upload(bucket, new.key, attributes, None, None)
         try:
-            parts, start = [], 0
-            for original in new.parts:
-                stored = await self._store_range(source, start, start + original.size, bucket, new)
+            parts = []
+            for original, body in bodies:
+                stored = await self._store_blob(body, bucket, new)
                 assert stored.blob is not None, "a part is never stored inline"
-                part = replace(original, blob=stored.blob)
+                part = PartRecord(original.number, original.size, original.etag, stored.blob, original.checksum)
                 add = partial(self._metadata.put_part, bucket, upload.upload_id, part, owed_shards=stored.owed_shards)
                 await self._committer.commit(stored, add)
                 parts.append(part)
-                start += part.size
-            return await self._metadata.put(bucket, replace(new, parts=tuple(parts)), conditions)
+            return await self._metadata.put(bucket, replace(new, parts=tuple(parts), shared=True), conditions)
         finally:
             with suppress(NotFound):
                 await self._metadata.abort_upload(bucket, upload.upload_id)
 
-    async def _store_range(
-        self, source: ObjectVersion, start: int, stop: int, bucket: BucketRecord, new: NewVersion
-    ) -> StoredBody:
+    async def _store_blob(self, body: Body, bucket: BucketRecord, new: NewVersion) -> StoredBody:
         seal = new.attributes.seal
         return await self._ingest.take(
-            self._reread.body(source, start, stop, None),
+            body,
             inline=False,
             compress=self._settings.compression.selects(bucket, new.key, new.attributes),
             key=None if seal is None else require_object_key(seal, new.key),

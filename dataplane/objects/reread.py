@@ -8,6 +8,7 @@ from concurrent.futures import Executor
 from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
 from dataplane.checksums import Md5Digest, new_digest
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
@@ -20,6 +21,26 @@ from dataplane.objects.get import GetService, extents, split_by_blob
 from dataplane.ports import Digest
 
 CONCURRENT_CHECKS = 8
+
+
+class PartOutline(NamedTuple):
+    """What a copy keeps of a part."""
+
+    number: int
+    size: int
+    etag: str
+    checksum: Checksum | None
+
+
+class ForeignContent(NamedTuple):
+    """The content of a version in another region, which can be read once, in order."""
+
+    parts: Sequence[PartOutline]
+    read: Callable[[int], AsyncGenerator[bytes]]
+    """Yields the given number of further bytes, verified."""
+
+    def body(self, size: int, algorithm: ChecksumAlgorithm | None = None) -> RereadBody:
+        return RereadBody(partial(self.read, size), size, algorithm)
 
 
 class StoredDataReader:

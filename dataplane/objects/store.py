@@ -37,7 +37,7 @@ from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.multipart import MultipartService, UploadOrId
 from dataplane.objects.put import PutService
 from dataplane.objects.reader import ObjectReader
-from dataplane.objects.reread import StoredDataReader
+from dataplane.objects.reread import ForeignContent, StoredDataReader
 from dataplane.objects.results import PutResult
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.sse import SealService, decrypt_part_checksums
@@ -161,6 +161,20 @@ class ObjectStore(ObjectReader):
                 checksum_algorithm=checksum_algorithm,
                 share=share and source_bucket.tenant_id == bucket.tenant_id,
             )
+        return await self._confirmed(result)
+
+    async def copy_foreign(
+        self,
+        source: ObjectVersion,
+        content: ForeignContent,
+        bucket: BucketRecord,
+        attributes: ObjectAttributes,
+        conditions: WriteConditions,
+    ) -> PutResult:
+        """Copy a version of another region to its key in `bucket`. `content` is read only after the quota's check."""
+        await self.require_space()
+        async with self.reserve_quota(bucket, objects=1, size=source.size):
+            result = await self._put_service.copy_foreign(source, content, bucket, attributes, conditions)
         return await self._confirmed(result)
 
     async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:

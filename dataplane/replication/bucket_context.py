@@ -13,7 +13,10 @@ from dataplane.contracts.buckets import BucketRecord
 from dataplane.metadata.database.batcher import Batcher, BatchLimits
 from dataplane.objects.delegation import Delegate, DelegateFactory
 from dataplane.objects.reader import ObjectReader
+from dataplane.replication.bucket_target import OtherRegions, ReplicaSink
 from dataplane.replication.remote_target import RemoteBucket
+from dataplane.replication.replica_writer import ReplicaWriter
+from dataplane.replication.rows import ReplicationRows
 from dataplane.replication.rules import ReplicationConfig, ReplicationRule
 
 
@@ -28,7 +31,9 @@ class ReplicatedBuckets(Protocol):
         """Return those of the buckets that have a replication configuration, each with its text."""
         ...
 
-    async def named(self, name: str) -> BucketRecord | None: ...
+    async def named(self, name: str) -> BucketRecord | None:
+        """Return the bucket, whichever region has it."""
+        ...
 
 
 class RemoteResolver(Protocol):
@@ -47,6 +52,7 @@ class ReplicationDependencies:
     objects: ObjectReader
     delegates: DelegateFactory
     remotes: RemoteResolver
+    regions: OtherRegions
 
 
 class BucketContext:
@@ -55,11 +61,18 @@ class BucketContext:
     Nothing is cached. Each answer comes from a query that began after the question, so a revocation applies at once.
     """
 
-    def __init__(self, ports: ReplicationDependencies, bucket: BucketRecord, replication: ReplicationConfig) -> None:
+    def __init__(
+        self,
+        ports: ReplicationDependencies,
+        rows: ReplicationRows,
+        bucket: BucketRecord,
+        replication: ReplicationConfig,
+    ) -> None:
         self.bucket = bucket
         self.replication = replication
         self.objects = ports.objects
         mandate = owner_mandate(bucket) if replication.mandate is None else read_mandate(replication.mandate)
+        self._mandate, self._regions, self._rows = mandate, ports.regions, rows
         self._delegate: Callable[[None], Awaitable[Delegate]] = _coalesced(
             lambda _: ports.delegates.acting_for(mandate)
         )
@@ -71,6 +84,11 @@ class BucketContext:
 
     async def delegate(self) -> Delegate:
         return await self._delegate(None)
+
+    def sink(self, target: BucketRecord) -> ReplicaSink:
+        if target.region == self.bucket.region:
+            return ReplicaWriter(self.objects, target, self._rows)
+        return self._regions.sink(target, self._mandate)
 
 
 def _coalesced[Key: Hashable, Value](load: Callable[[Key], Awaitable[Value]]) -> Callable[[Key], Awaitable[Value]]:

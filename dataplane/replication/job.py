@@ -126,7 +126,7 @@ class Replicator:
                 await self._rows.of_key(bucket_id, key).mark_changed(changed)
             if payload.get("undeleted"):
                 await self._rows.of_key(bucket_id, key).mark_undeleted()
-        batch = ReplicationBatch(BucketContext(self._ports, found[0][0], replication), self._rows)
+        batch = ReplicationBatch(BucketContext(self._ports, self._rows, found[0][0], replication), self._rows)
         await batch.run(keys)
         # These merge into the running tasks, which keep their own priority and run again.
         again = [key_task(bucket_id, key, unbatched=True, priority=PAUSED_PRIORITY) for key in batch.oversized]

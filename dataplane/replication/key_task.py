@@ -29,7 +29,7 @@ from dataplane.replication.attempt import (
     redact_key,
 )
 from dataplane.replication.bucket_context import BucketContext
-from dataplane.replication.local_target import LocalDestination
+from dataplane.replication.bucket_target import BucketDestination
 from dataplane.replication.remote_target import RemoteDestination, RemoteKeyState
 from dataplane.replication.replica_state import ReplicaState, write_state
 from dataplane.replication.rows import VERSIONS_PER_PAGE, KeyReplicationRows, ReplicationVersion
@@ -176,10 +176,10 @@ class KeyReplication:
         target = await self._context.bucket_named(rule.bucket)
         if target is None or not rule.is_destination(target, self._bucket):
             raise DestinationDownError(
-                f"The bucket {rule.bucket!r} that the rule was put for has been deleted, or is in another region now. "
-                "To replicate to a new bucket of that name, put the replication configuration again."
+                f"The bucket {rule.bucket!r} that the rule was put for has been deleted. To replicate to a new "
+                "bucket of that name, put the replication configuration again."
             )
-        return LocalDestination(self._context.objects, target, self._rows.in_bucket(target.id))
+        return BucketDestination(self._context.sink(target))
 
     async def _is_replicated(self, rule: ReplicationRule, key: str, version_id: str | None) -> bool:
         try:

@@ -241,9 +241,6 @@ class KeyReplicationRows:
         self._name = key
         self._key = {"bucket_id": bucket_id, "key": key}
 
-    def in_bucket(self, bucket_id: int) -> KeyReplicationRows:
-        return self._shared.of_key(bucket_id, self._name)
-
     async def origin(self, version_id: str) -> int | None:
         """Return the id of the bucket that a replica came from, if that was recorded."""
         rows = await self._pool.read(ORIGIN, {**self._key, "version_id": version_id})

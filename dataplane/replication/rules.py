@@ -46,11 +46,11 @@ class ReplicationRule:
     storage_class: str = ""
     """The storage class of the replicas. "" keeps that of the original."""
     remote: str = ""
-    """The name of the remote that has the bucket. "" means this region."""
+    """The name of the remote that has the bucket. "" means this deployment."""
     existing: bool = False
     """Whether versions from before the rule are copied too."""
     destination_id: int | None = None
-    """The id of the remote, or of the bucket if it is in this region. Rules of format 1 have none."""
+    """The id of the remote, or of the bucket if it is in this deployment. Rules of format 1 have none."""
 
     @property
     def begin(self) -> datetime:

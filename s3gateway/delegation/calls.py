@@ -56,7 +56,7 @@ class DelegatedCalls:
 
         S3 errors leave the block as domain errors. Only a refusal is written to the bucket's access log.
         """
-        call, outcome = self._call(operation, bucket, key, headers), RequestOutcome()
+        call, outcome = self.call(operation, bucket, key, headers), RequestOutcome()
         try:
             if not key:
                 raise InvalidKey(key, "a key cannot be empty")
@@ -94,7 +94,10 @@ class DelegatedCalls:
                 outcome.code = "200"
                 logs.note(call.context, outcome, size)
 
-    def _call(self, name: str, bucket: BucketRecord, key: str, headers: Mapping[bytes, bytes]) -> Call:
+    def call(
+        self, name: str, bucket: BucketRecord, key: str = "", headers: Mapping[bytes, bytes] = _NO_HEADERS
+    ) -> Call:
+        """Return a call for which nothing has been checked or loaded."""
         operation = _OPERATIONS[name]
         request = S3Request(
             operation.method,

@@ -6,7 +6,7 @@ as.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from dataclasses import replace
 from typing import Protocol
 
@@ -18,10 +18,13 @@ from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError
 from dataplane.objects.bytes_body import BytesBody
 from dataplane.objects.delegation import IsReplicated
+from dataplane.objects.reread import ForeignContent
 from s3gateway.admission.inflight import InflightLimits, InflightRequests
 from s3gateway.delegation import replicas
 from s3gateway.delegation.calls import DelegatedCalls
 from s3gateway.delegation.inert_metadata import inert_metadata
+from s3gateway.http.errors import S3Error
+from s3gateway.operations.bucket_replication import require_destination
 from s3gateway.operations.call import Call
 from s3gateway.operations.new_object import new_object
 from s3gateway.operations.sse import is_sse_c, unseal_version
@@ -58,6 +61,16 @@ class GatewayDelegates:
 
     async def acting_for(self, mandate: Mandate) -> GatewayDelegate:
         return GatewayDelegate(await self._calls(mandate))
+
+    async def check_destination(
+        self, mandate: Mandate, bucket: BucketRecord, prefixes: Sequence[tuple[str, bool]]
+    ) -> None:
+        """Raise the `S3Error` with which PutBucketReplication refuses the bucket as a destination, if any."""
+        try:
+            calls = await self._calls(mandate)
+        except AccessDenied as error:
+            raise S3Error("AccessDenied", str(error)) from None
+        await require_destination(calls.call("PutBucketReplication", bucket), bucket, prefixes)
 
     async def put_access_log(self, bucket: BucketRecord, key: str, data: bytes) -> None:
         """Store a log object that the logging service was allowed to deliver. It belongs to the bucket's owner.
@@ -188,12 +201,16 @@ class GatewayDelegate:
         version_id: str,
         is_replicated: IsReplicated,
         storage_class: str = "",
+        content: ForeignContent | None = None,
     ) -> list[str]:
         async with self._calls.logged_call("PutObject", bucket, source.key, size=source.size) as call:
             await replicas.require_no_principal_deny(self._calls, call, "s3:PutObject", source.tags)
             metadata, renamed = await inert_metadata(source_bucket, source, is_replicated, remote=False)
             source = replace(source, user_metadata=metadata)
-            return [*renamed, *await replicas.put_replica(call, source_bucket, source, version_id, storage_class)]
+            omitted = await replicas.put_replica(
+                call, source_bucket, source, version_id, storage_class=storage_class, content=content
+            )
+            return [*renamed, *omitted]
 
     async def put_replica_marker(self, bucket: BucketRecord, key: str, version_id: str) -> None:
         async with self._calls.logged_call("DeleteObject", bucket, key) as call:

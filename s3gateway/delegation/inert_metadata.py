@@ -23,7 +23,7 @@ async def inert_metadata(
     Raises `ReplicationError` for a link whose target is not replicated too, because its writer has no rights to other
     keys in the destination. The target may be written later, so the attempt is repeated.
     """
-    if is_link(source) and not await _has_replicated_target(bucket, source, is_replicated):
+    if is_link(source) and not await has_replicated_target(bucket, source, is_replicated):
         raise ReplicationError(
             "The version is a link whose target does not exist or is not replicated to the same bucket. Replicate the "
             "target too, or delete this version."
@@ -35,7 +35,7 @@ async def inert_metadata(
     return metadata, [f"The metadata {EXTRACT_METADATA!r} was stored as {inert!r}, so that it has no effect."]
 
 
-async def _has_replicated_target(bucket: BucketRecord, link: ObjectVersion, is_replicated: IsReplicated) -> bool:
+async def has_replicated_target(bucket: BucketRecord, link: ObjectVersion, is_replicated: IsReplicated) -> bool:
     try:
         return await is_replicated(*target_name(bucket.name, link.key, link.user_metadata))
     except BrokenLink:

@@ -10,6 +10,7 @@ from starlette.types import Message
 from dataplane.access.mandates import Mandate, owner_mandate, owner_principal
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.ports import Directory, WebhookRegistry
+from dataplane.replication.bucket_target import OtherRegions
 from s3gateway.admission.inflight import InflightLimits, InflightRequests
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.request import S3Request
@@ -39,10 +40,18 @@ class _OperatorCall(Call):
 
 
 def settings_services(
-    directory: Directory, states: BucketStates, settings: GatewaySettings, logs: PendingLogs, webhooks: WebhookRegistry
+    directory: Directory,
+    states: BucketStates,
+    settings: GatewaySettings,
+    logs: PendingLogs,
+    webhooks: WebhookRegistry,
+    *,
+    regions: OtherRegions,
 ) -> GatewayServices:
     """Return services that suffice for handlers that take a `SettingsCall`, which hides the rest of the wider types."""
-    return GatewayServices(directory, cast(Any, states), settings, access_logs=cast(Any, logs), webhooks=webhooks)
+    return GatewayServices(
+        directory, cast(Any, states), settings, access_logs=cast(Any, logs), webhooks=webhooks, replica_sender=regions
+    )
 
 
 async def call_as_owner(

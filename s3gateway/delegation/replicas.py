@@ -14,6 +14,7 @@ from dataplane.contracts.buckets import BucketRecord, LockMode, Retention
 from dataplane.contracts.guards import WriteGuards
 from dataplane.contracts.objects import LINK_METADATA, DeleteItem, ObjectAttributes, ObjectVersion
 from dataplane.errors import DomainError, ObjectLockDisabled, Unavailable
+from dataplane.objects.reread import ForeignContent
 from dataplane.replication.replica_state import strongest_retention
 from s3gateway.authorization.condition_values import ExtraValues, RequestedLock
 from s3gateway.authorization.policies import ownership_of
@@ -62,7 +63,13 @@ async def require_original(call: Call) -> None:
 
 
 async def put_replica(
-    call: Call, source_bucket: BucketRecord, source: ObjectVersion, version_id: str, storage_class: str
+    call: Call,
+    source_bucket: BucketRecord,
+    source: ObjectVersion,
+    version_id: str,
+    *,
+    storage_class: str,
+    content: ForeignContent | None,
 ) -> list[str]:
     await _require(call, actions.OBJECT_WRITE, _WRITE, ExtraValues(request_tags=source.tags))
     attributes, omitted = await _attributes(call, source, source.owner or source_bucket.tenant_name)
@@ -74,9 +81,11 @@ async def put_replica(
         call, {}, replace(attributes, user_metadata=unlinked), size=source.size, source=source
     )
     attributes = replace(attributes, user_metadata=source.user_metadata)
-    await call.objects.copy(
-        source_bucket, source, call.bucket, call.key, attributes, WriteGuards(replica_of=version_id), share=False
-    )
+    guards = WriteGuards(replica_of=version_id)
+    if content is None:
+        await call.objects.copy(source_bucket, source, call.bucket, call.key, attributes, guards, share=False)
+    else:
+        await call.objects.copy_foreign(source, content, call.bucket, attributes, guards)
     return omitted
 
 

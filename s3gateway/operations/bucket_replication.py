@@ -6,6 +6,7 @@ rules that cannot work, and again for every copy.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
@@ -16,16 +17,16 @@ from dataplane.contracts.buckets import BucketRecord, DocumentKind, Versioning
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.listings.key_ranges import KeyRange, difference
 from dataplane.metadata.tasks.kinds import ReplicationStatus
+from dataplane.replication.attempt import ReplicationError
 from dataplane.replication.rules import (
     ReplicationConfig,
-    ReplicationRule,
     adds_existing,
     carry_over_start_times,
     read_replication,
     write_replication,
 )
 from s3gateway.authorization.stages import ResourceAccess
-from s3gateway.http.errors import S3Error
+from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.headers import Header
 from s3gateway.http.minio_clients import is_minio_client
 from s3gateway.http.response import Response, xml_response
@@ -39,19 +40,20 @@ _STATUS: Final = b"x-amz-replication-status"
 
 
 async def put_bucket_replication(call: SettingsCall) -> Response:
-    """Replace all replication rules. The source and local destination buckets must exist and be versioned."""
+    """Replace all replication rules. The source, and destinations that are not behind a remote, must be versioned."""
     document = await call.xml_body(_MAX_BYTES)
     now = datetime.now(UTC) if call.services.webhooks is None else await call.services.webhooks.now()
     requested = parse_replication(document, now, new_rule_id)
     await _require_versioning(call, call.bucket)
     ids = await _remote_ids(call, requested)
     for rule in requested.rules:
-        await _require_permission(call, OBJECT_READ, ("s3:GetObjectVersionForReplication",), call.bucket, rule)
-    for name in {rule.bucket for rule in requested.rules if not rule.remote}:
-        ids[name] = (await _local_destination(call, requested, name)).id
-    rules = tuple(replace(rule, destination_id=ids[rule.destination]) for rule in requested.rules)
+        prefix = rule.filter.prefix or ""
+        await _require_permission(call, OBJECT_READ, ("s3:GetObjectVersionForReplication",), call.bucket, prefix)
     text = await call.directory.read_document(call.bucket, DocumentKind.REPLICATION)
     previous = None if text is None else read_replication(text)
+    for name in {rule.bucket for rule in requested.rules if not rule.remote}:
+        ids[name] = (await _destination(call, name, requested, previous)).id
+    rules = tuple(replace(rule, destination_id=ids[rule.destination]) for rule in requested.rules)
     requested = carry_over_start_times(
         previous, ReplicationConfig(rules, requested.document, write_mandate(call.mandate))
     )
@@ -61,23 +63,42 @@ async def put_bucket_replication(call: SettingsCall) -> Response:
     return Response(200)
 
 
-async def _local_destination(call: SettingsCall, requested: ReplicationConfig, name: str) -> BucketRecord:
+async def _destination(
+    call: SettingsCall, name: str, requested: ReplicationConfig, previous: ReplicationConfig | None
+) -> BucketRecord:
     target = await call.directory.bucket(name)
-    if target is None or target.region != call.bucket.region or target.id == call.bucket.id:
-        raise S3Error("InvalidRequest", f"Destination bucket must exist in this region, and be another one: '{name}'.")
+    if target is None or target.id == call.bucket.id:
+        raise S3Error("InvalidRequest", f"Destination bucket must exist, and be another one: '{name}'.")
     if target.tenant_id != call.tenant_id:
         raise S3Error(
             "AccessDenied",
             f"The destination '{name}' belongs to another tenant. To replicate to it, ask an administrator to register "
             "an access key of that tenant as a remote ('anvil admin remotes create').",
         )
-    await call.authorization.load_rules(target)
-    for rule in requested.rules:
-        if rule.destination == name:
-            written = ("s3:ReplicateObject", *(["s3:ReplicateDelete"] if rule.markers else ()))
-            await _require_permission(call, OBJECT_WRITE, written, target, rule)
-    await _require_versioning(call, target)
+    prefixes = [(rule.filter.prefix or "", rule.markers) for rule in requested.rules if rule.destination == name]
+    if target.region == call.bucket.region:
+        await require_destination(call, target, prefixes)
+        return target
+    if (sender := call.services.replica_sender) is None:
+        raise not_implemented("Replication to another region")
+    try:
+        await sender.check(target, call.mandate, prefixes)
+    except ReplicationError as error:
+        # Rules must stay changeable while the region of a destination is down. Every copy is checked anyway.
+        if previous is None or (name, target.id) not in {
+            (each.destination, each.destination_id) for each in previous.rules
+        }:
+            raise S3Error("ServiceUnavailable", f"The destination '{name}' cannot be checked. {error}") from None
     return target
+
+
+async def require_destination(call: SettingsCall, target: BucketRecord, prefixes: Sequence[tuple[str, bool]]) -> None:
+    """Raise unless a bucket of this region takes the caller's replicas, and markers if set, below each prefix."""
+    await call.authorization.load_rules(target)
+    for prefix, markers in prefixes:
+        written = ("s3:ReplicateObject", *(["s3:ReplicateDelete"] if markers else ()))
+        await _require_permission(call, OBJECT_WRITE, written, target, prefix)
+    await _require_versioning(call, target)
 
 
 async def get_bucket_replication(call: SettingsCall) -> Response:
@@ -146,9 +167,8 @@ async def _remote_ids(call: SettingsCall, requested: ReplicationConfig) -> dict[
 
 
 async def _require_permission(
-    call: SettingsCall, action: str, policy_actions: tuple[str, ...], bucket: BucketRecord, rule: ReplicationRule
+    call: SettingsCall, action: str, policy_actions: tuple[str, ...], bucket: BucketRecord, prefix: str
 ) -> None:
-    prefix = rule.filter.prefix or ""
     scope = await call.authorization.scope(ResourceAccess(action, policy_actions, bucket), prefix)
     if difference((KeyRange.below(prefix),), scope.sure):
         raise S3Error(

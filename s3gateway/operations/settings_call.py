@@ -11,6 +11,7 @@ from typing import Protocol
 from dataplane.access.mandates import Mandate
 from dataplane.contracts.buckets import BucketRecord, BucketState, DefaultRetention, DocumentKind, Versioning
 from dataplane.ports import Directory, WebhookRegistry
+from dataplane.replication.bucket_target import OtherRegions
 from s3gateway.authorization.context import RequestContext
 from s3gateway.authorization.stages import Authorization
 from s3gateway.body.request_body import RequestBody
@@ -44,6 +45,8 @@ class SettingsServices(Protocol):
     def access_logs(self) -> PendingLogs | None: ...
     @property
     def webhooks(self) -> WebhookRegistry | None: ...
+    @property
+    def replica_sender(self) -> OtherRegions | None: ...
 
 
 class SettingsCall(Protocol):

@@ -93,7 +93,7 @@ def _rule(element: Element, since: datetime, new_id: Callable[[], str]) -> Repli
     if "AccessControlTranslation" in destination and not remote:  # A remote replica belongs to the remote's key.
         raise not_implemented(
             "Destination/AccessControlTranslation",
-            "A replica in this region keeps its owner, unless the destination's ownership is BucketOwnerEnforced.",
+            "A replica in this store keeps its owner, unless the destination's ownership is BucketOwnerEnforced.",
         )
     return ReplicationRule(
         name or new_id(),
@@ -142,7 +142,7 @@ def _priority(fields: dict[str, Element]) -> int:
 
 
 def _parse_destination(destination: dict[str, Element]) -> tuple[str, str]:
-    """Return the destination's remote name ("" for this region) and bucket."""
+    """Return the destination's remote name ("" for this deployment) and bucket."""
     arn = destination["Bucket"].text.strip() if "Bucket" in destination else ""
     found = _ARN.fullmatch(arn) or _REMOTE_ARN.fullmatch(arn)
     if found is None:

@@ -28,6 +28,7 @@ from tests.integration.node.test_regions import Region, two_regions
 from tests.support.identities import allow, document
 from tests.support.postgres import Cluster
 from tests.support.process_tree import descendants_of
+from tests.support.requests.replication import replicate, rule, wait_for
 from tests.support.requests.signing import signed
 from tests.support.tls import Authority
 from tests.support.waiting import wait_until
@@ -119,6 +120,17 @@ def bucket(pair: Pair) -> str:
 def publish(pair: Pair, bucket: str, **statement: Any) -> None:
     policy = document(allow("s3:GetObject", Principal="*", resource=f"arn:aws:s3:::{bucket}/*", **statement))
     pair.europe.s3.put_bucket_policy(Bucket=bucket, Policy=policy)
+
+
+def test_a_replication_rule_reaches_a_region_with_its_own_authority(pair: Pair, bucket: str) -> None:
+    s3, target, body = pair.europe.s3, f"near-{bucket}", os.urandom(3 << 20)
+    s3.create_bucket(Bucket=target)
+    for each in (bucket, target):
+        s3.put_bucket_versioning(Bucket=each, VersioningConfiguration={"Status": "Enabled"})
+    replicate(s3, bucket, rule(target))
+    s3.put_object(Bucket=bucket, Key="large", Body=body)
+    wait_for(s3, bucket, "COMPLETED", "large")
+    assert s3.get_object(Bucket=target, Key="large")["Body"].read() == body
 
 
 def test_a_bucket_is_created_and_used_in_the_other_region(pair: Pair, bucket: str) -> None:

@@ -75,8 +75,9 @@ async def test_other_buckets_are_not_read(databases: Databases, is_analyzed: boo
         for key, version in versions.items():
             of_key = ReplicationRows(store.pool).of_key(source.id, key)
             await put_replica(store, target, key, version)
-            await of_key.in_bucket(target.id).set_origin(version.version_id, source.id)
-            assert await of_key.in_bucket(target.id).origin(version.version_id) == source.id
+            of_replica = ReplicationRows(store.pool).of_key(target.id, key)
+            await of_replica.set_origin(version.version_id, source.id)
+            assert await of_replica.origin(version.version_id) == source.id
             await of_key.newest_copied("remote", 0)
             await of_key.identical_versions(version)
             await of_key.save_status(version, "COMPLETED", None)
