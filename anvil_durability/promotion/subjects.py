@@ -183,6 +183,7 @@ NOT_COMPARED: Final = (
     models.AppliedDeactivation, models.AppliedFile, models.AuditEntry, models.BackupFolder, models.DefaultBucketName,
     models.DeletedName, models.DeploymentState, models.EncryptionKeyVersion, models.FormerRegion,
     models.IamPolicyVersion, models.ImportEntry, models.ImportRecord, models.Lease, models.PendingRewrite,
-    models.PromotedRow, models.Promotion, models.SecretRotation, models.UnidentifiedRevocation,
+    models.PromotedRow, models.Promotion, models.SecretRotation, models.TenantPurge,
+    models.UnidentifiedRevocation,
 )  # fmt: skip
 """The other tables of a copy. They record what has happened, or are merged with their owners or by the nodes."""

@@ -23,7 +23,7 @@ from dataplane.metadata.database.tables import (
     TASK,
     TIER_COPY,
 )
-from dataplane.metadata.models import RetiredBlobsRow, TaskRow
+from dataplane.metadata.models import ClosedTenantRow, RetiredBlobsRow, TaskRow
 from dataplane.metadata.redundancy.recode_rows import HELD_PRIORITY
 from dataplane.metadata.tasks.kinds import TaskKind
 
@@ -86,4 +86,6 @@ def read_state(key_ids: Iterable[str]) -> DatabaseState:
     held = TaskRow.objects.filter(kind=TaskKind.DELETE_OBJECT, priority=HELD_PRIORITY, dead=False)
     if RetiredBlobsRow.objects.exists() or held.exists():
         parts.append(str(now))  # Their space returns only when newer snapshots replace those that refer to them.
+    elif ClosedTenantRow.objects.exclude(ended=None).exists():
+        parts.append(str(now))  # A purged tenant is gone only when newer snapshots replace those that have it.
     return DatabaseState(now, hashlib.sha256("\n".join(parts).encode()).hexdigest()[:16])

@@ -38,11 +38,16 @@ def snapshot_jobs(
     if not options.metadata_snapshot_interval_seconds:
         return []
     job = SnapshotJob(options, transport, rows, version)
-    every_seconds = min(_POLL_SECONDS, max(0.5, options.metadata_snapshot_interval_seconds / 4))
+    every_seconds = poll_seconds(options.metadata_snapshot_interval_seconds)
     return [
         keeper.periodic(LEASE_NAME, job.work, every_seconds, is_due=job.is_due),
         PeriodicJob(f"{LEASE_NAME}-age", job.report_age, every_seconds),
     ]
+
+
+def poll_seconds(interval_seconds: float) -> float:
+    """Return the interval at which a node looks whether a snapshot is due."""
+    return min(_POLL_SECONDS, max(0.5, interval_seconds / 4))
 
 
 class SnapshotJob:

@@ -45,6 +45,7 @@ from anvil_site.node.features.access.accounts import provider_check_jobs
 from anvil_site.node.features.access.relations import relation_writers_job
 from anvil_site.node.features.access.rest_tokens import rest_tokens_job
 from anvil_site.node.features.access.server_keys import server_key_jobs
+from anvil_site.node.features.access.tenant_purges import tenant_jobs
 from anvil_site.node.features.buckets.access_logs import access_log_job
 from anvil_site.node.features.buckets.lifecycle import lifecycle_job, lifecycle_task
 from anvil_site.node.features.buckets.notifications import open_notification_jobs
@@ -211,6 +212,7 @@ def _admin_jobs(
     global_jobs = [
         PeriodicJob("outbox", process_outbox, OUTBOX_INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS),
         ScheduledBackups(backup_source(options), node.node_id).periodic_job(),
+        *tenant_jobs(options, keeper),
         rest_tokens_job(is_embedded=engine.database_store is not None),
         stack.enter_context(relation_writers_job()),
         *stack.enter_context(provider_check_jobs(options)),

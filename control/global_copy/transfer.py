@@ -29,7 +29,7 @@ SETTLING_TIME: Final = timedelta(seconds=2)
 """The time for which a process assumes that its region still has no copy. A new copy is not used before it is over."""
 REPORT_TABLES: Final = (
     "control_dailyusage", "control_importentry", "control_importrecord", "control_lease", "control_node",
-    "control_store", "control_usageledger",
+    "control_store", "control_tenantpurge", "control_usageledger",
 )  # fmt: skip
 """The tables whose changes end nobody's access. They change all the time, so nothing waits for them."""
 _MAX_CHANGES: Final = 50_000

@@ -38,7 +38,7 @@ from control.models.remote import Remote
 from control.models.secret_rotation import SecretRotation
 from control.models.store import Store
 from control.models.task import Task
-from control.models.tenant import DeletedName, PendingRewrite, Tenant
+from control.models.tenant import DeletedName, PendingRewrite, PurgePhase, Tenant, TenantPurge
 from control.models.usage import DailyUsage, UsageLedger
 from control.models.webhook import Webhook
 
@@ -89,6 +89,7 @@ __all__ = [
     "PendingRewrite",
     "PromotedRow",
     "Promotion",
+    "PurgePhase",
     "QueuedChange",
     "Region",
     "RegionCopy",
@@ -105,6 +106,7 @@ __all__ = [
     "Successor",
     "Task",
     "Tenant",
+    "TenantPurge",
     "TokenScope",
     "UnidentifiedRevocation",
     "UsageLedger",

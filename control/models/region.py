@@ -28,6 +28,8 @@ class Region(models.Model):
     """When the region began to use that database, or null if it has had no other. It lacks what happened before."""
     has_unclaimed_buckets = models.BooleanField(default=False, db_default=False, editable=False)
     """Whether the region holds buckets that this database lacks. They may belong to any tenant, and need its keys."""
+    vector_tenants = models.JSONField(default=list, db_default=[], editable=False)
+    """The IDs of the tenants that have vector buckets in the region's own database, some seconds ago."""
     healing_paused_at = models.DateTimeField(null=True, editable=False)
     """The time at which shard repairs and moves were paused, or null if they are not paused."""
     healing_paused_by = models.CharField(max_length=255, default="", db_default="", editable=False)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import uuid
+
 from django.db import models
 from django.db.models.functions import Now
 
 from control.models.region import Region
 from dataplane.contracts.tenant_limits import region_refusal
+from dataplane.errors import Conflict
 
 DEFAULT_BUCKET_LIMIT = 10_000
 """The default maximum number of buckets per tenant.
@@ -63,11 +66,50 @@ class Tenant(models.Model):
         """Raise unless the tenant may get new data in the region."""
         if not self.allows(region):
             raise region_refusal(region.name, self.name, self.regions or ())
+        self.refuse_if_purged(PurgePhase.CHECK)
+
+    def refuse_if_purged(self, *also: PurgePhase) -> None:
+        """Raise `Conflict` if the tenant's data is being deleted, or its purge is in one of the other phases."""
+        if TenantPurge.objects.filter(tenant_id=self.pk, phase__in=(PurgePhase.DELETING, *also)).exists():
+            raise Conflict(
+                f"The tenant {self.name!r} is being purged, which cannot be undone. To wait for the end, run "
+                f"`anvil admin tenants delete --name {self.name} --purge --yes`."
+            )
 
 
 def admit_to_region(tenant_id: int, region: Region) -> None:
     """Raise unless the tenant may get new data in the region, and keep that true until the transaction ends."""
     Tenant.objects.select_for_update(no_key=True).get(pk=tenant_id).require_region(region)
+
+
+class PurgePhase(models.TextChoices):
+    SURVEY = "survey"
+    CHECK = "check"
+    DELETING = "deleting"
+
+
+class TenantPurge(models.Model):
+    """An order to all regions to count or delete a tenant's data. See `control.services.tenancy.purge`."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4)
+    tenant_id = models.BigIntegerField()
+    """It is not a foreign key, so that older nodes can delete the tenant."""
+    phase = models.TextField(choices=PurgePhase.choices)
+    expires_at = models.DateTimeField(null=True)
+    """When the order lapses unless its command renews it, or null once the deletion has begun."""
+    actor = models.TextField()
+    reason = models.TextField()
+    request_id = models.TextField()
+    accounts = models.JSONField(default=dict)
+    """The numbers of the tenant's global rows when the deletion began."""
+    reports = models.JSONField(default=dict)
+    """The latest report of each region, by its ID."""
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return f"the purge of the tenant {self.tenant_id}"
 
 
 class DeletedName(models.Model):

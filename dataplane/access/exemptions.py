@@ -32,6 +32,7 @@ class ExemptWork(enum.StrEnum):
     LOG_DELIVERY = "delivery of access logs"
     REPLICA_WRITES = "writing replicas without a remote"
     STANDBY = "a bucket's standby"
+    PURGE = "the purge of a tenant"
     LIFECYCLE = "lifecycle rules"
     ABANDONED_UPLOADS = "removal of abandoned uploads"
     NOTIFICATIONS = "event notifications"
@@ -93,6 +94,11 @@ EXEMPTIONS: Final = (
         "The operator orders it, and it repeats changes that the other region has checked. The bucket keeps its locked "
         "versions when a standby is removed.",
         ("dataplane.standby",),
+    ),
+    Exemption(
+        ExemptWork.PURGE,
+        (*_PRINCIPAL, AccessRule.ACCESS_LOG),
+        "The operator orders it for a disabled tenant, and it is audited. Any retention or legal hold prevents it.",
     ),
     Exemption(
         ExemptWork.LIFECYCLE,

@@ -113,6 +113,7 @@ LEASES: Final = (
     ),
     (("scrub/N", "orphans/N", LOSSES), "[scan the stores](../operate/drives.md) for bit rot, orphans, missing shards"),
     ((RECHECK,), "verifies the objects again that [`anvil verify`](../operate/drives.md) has found lost"),
+    (("tenant-purges",), "counts or deletes the region's part of a [purged tenant](../operate/tenants.md)"),
     (("standbys",), "pulls the changes of [buckets with a standby](../deploy/standbys.md) from the other region"),
     (("storage-classes",), "finds the existing objects of a class that has got drives or a tier"),
     (("tier-scrub",), "checks that the [tiers](../use/storage-classes.md) still have their data"),

@@ -61,6 +61,8 @@ HARMLESS = {
     ("control.0060_rest_tokens", "control_adminuser"): "a row for each console user; old rows meet the new rules",
     ("control.0075_tenant_regions", "control_region"): "only the body of a function reads it",
     ("control.0075_tenant_regions", "control_tenant"): "adds a nullable column, which a function reads",
+    ("metadata.0072_closed_tenants", "bucket_state"): "only the body of a function reads it",
+    ("metadata.0072_closed_tenants", "object_version"): "adds a trigger, which reads no existing row",
     ("control.0061_ended_access", "any"): "updates at most one row for each OpenID Connect provider",
     ("control.0062_encrypted_content", "control_node"): "adds a trigger, which reads no existing row",
     ("control.0062_encrypted_content", "control_region"): "only the body of a function reads it",

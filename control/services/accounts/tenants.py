@@ -12,7 +12,7 @@ from django.db.models import Q
 
 from control.deployment import get_deployment_or_none
 from control.global_copy.link import LINK
-from control.models import DeploymentState, DisabledBy, Region, Tenant
+from control.models import DeploymentState, DisabledBy, Region, Tenant, TenantPurge
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.naming import validate_name
 from control.services import audit
@@ -92,6 +92,9 @@ def update(
     with _translate_duplicates(tenant.name, email or ""), transaction.atomic():
         row = lock(tenant)
         before = audit.snapshot(row, *_AUDITED)
+        if enabled and not row.enabled:
+            row.refuse_if_purged()
+            TenantPurge.objects.filter(tenant_id=row.pk).delete()  # It has deleted nothing yet.
         if enabled is not None and enabled != row.enabled:
             row.enabled, row.disabled_by = enabled, DisabledBy.ADMINISTRATOR
         if bucket_limit is not None:
@@ -133,13 +136,10 @@ def _set_limits(tenant: Tenant, changes: LimitChanges, *, action: str, origin: A
 
 def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
     """Delete a tenant. Raise `InUse` if it still has apps, any kind of bucket or administrators."""
-    if (deployment := get_deployment_or_none()) is not None and tenant.name == deployment.operator_tenant:
-        raise Conflict(
-            f"OPERATOR_TENANT names the tenant {tenant.name!r}, so a new tenant with this name could monitor all "
-            "others. Change that option on every node first, or disable the tenant instead."
-        )
+    refuse_operator(tenant)
     with transaction.atomic():
         row = lock(tenant)
+        row.refuse_if_purged()
         apps, buckets = row.apps.count(), row.buckets.count()
         if apps or buckets:
             raise InUse("tenant", row.name, f"{apps} apps and {buckets} buckets")
@@ -152,17 +152,30 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
             raise InUse("tenant", row.name, f"encryption keys, which unclaimed buckets in {region.name} may need")
         if admins := ", ".join(row.admins.values_list("username", flat=True)[:_MAX_NAMED]):
             raise InUse("tenant", row.name, f"the console users {admins}")
-        before = audit.snapshot(row, *_AUDITED)
-        tenant_id = row.pk
-        for webhook in row.webhooks.all():  # A cascade would not record that their secrets are revoked.
-            webhooks.delete(webhook, origin=origin)
-        _record_cascade(row, origin)
-        row.delete()
-        reuse.release(HeldName.of_tenant(row.name), origin=origin)
-        if not row.is_temporary:
-            DeploymentState.store(has_deleted_tenant=True)
-        audit.record(origin, "tenant.delete", tenant.name, tenant=tenant.name, before=before)
-        publish_invalidation(InvalidationKind.TENANT, tenant_id)
+        remove(row, origin=origin)
+
+
+def refuse_operator(tenant: Tenant) -> None:
+    if (deployment := get_deployment_or_none()) is not None and tenant.name == deployment.operator_tenant:
+        raise Conflict(
+            f"OPERATOR_TENANT names the tenant {tenant.name!r}, so a new tenant with this name could monitor all "
+            "others. Change that option on every node first, or disable the tenant instead."
+        )
+
+
+def remove(row: Tenant, *, origin: AuditOrigin) -> None:
+    """Delete a locked tenant that has no buckets, apps or users left, with its other global rows."""
+    before = audit.snapshot(row, *_AUDITED)
+    tenant_id = row.pk
+    for webhook in row.webhooks.all():  # A cascade would not record that their secrets are revoked.
+        webhooks.delete(webhook, origin=origin)
+    _record_cascade(row, origin)
+    row.delete()
+    reuse.release(HeldName.of_tenant(row.name), origin=origin)
+    if not row.is_temporary:
+        DeploymentState.store(has_deleted_tenant=True)
+    audit.record(origin, "tenant.delete", row.name, tenant=row.name, before=before)
+    publish_invalidation(InvalidationKind.TENANT, tenant_id)
 
 
 def _record_cascade(tenant: Tenant, origin: AuditOrigin) -> None:

@@ -21,7 +21,7 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from control.deployment import RegionalServices
-from control.models import Bucket, BucketPhase, BucketStandby, OutboxEntry, OutboxKind
+from control.models import Bucket, BucketPhase, BucketStandby, OutboxEntry, OutboxKind, PurgePhase, TenantPurge
 from control.services import audit
 from control.services.buckets import creation_rows
 from control.services.invalidations import InvalidationKind, notify_nodes, publish_invalidation
@@ -138,7 +138,8 @@ def finish_delete(entry: OutboxEntry, *, regional: RegionalServices) -> bool:
             forget(row, origin=AuditOrigin(entry.actor, entry.reason, entry.request_id))
             return True
         OutboxEntry.objects.filter(pk=entry.pk).delete()
-        if not row.outbox_entries.filter(kind=OutboxKind.RETIRE_BUCKET).exists():
+        is_purged = TenantPurge.objects.filter(tenant_id=row.tenant_id, phase=PurgePhase.DELETING).exists()
+        if not is_purged and not row.outbox_entries.filter(kind=OutboxKind.RETIRE_BUCKET).exists():
             row.state = BucketPhase.READY
             row.save(update_fields=["state"])
     return False

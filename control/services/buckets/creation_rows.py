@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 from django.db import connection
 from django.db.models import JSONField
 
-from control.models import Bucket, BucketPhase, OutboxKind, Region, Tenant
+from control.models import Bucket, BucketPhase, OutboxKind, PurgePhase, Region, Tenant
 from control.services.invalidations import CHANNEL
 
 _MODELS: Final = (Bucket, Tenant, Region)
@@ -34,6 +34,9 @@ CLAIM: Final = f"""
         INSERT INTO control_bucket (name, tenant_id, region_id, object_lock, public_read, state, generation, profile)
         SELECT %(name)s, tenant.id, region.id, %(object_lock)s, false, '{BucketPhase.CREATING}', 1, ''
         FROM tenant, region, room WHERE is_left
+            AND NOT EXISTS (
+                SELECT FROM control_tenantpurge WHERE tenant_id = tenant.id AND phase <> '{PurgePhase.SURVEY}'
+            )
             AND (tenant.regions IS NULL OR EXISTS (
                 SELECT FROM jsonb_array_elements_text(tenant.regions) AS allowed
                 WHERE allowed = region.name OR region.former_names ? allowed

@@ -20,6 +20,7 @@ from control.services.topology import regions
 from control.services.topology.node_versions import exclude_last_release
 from dataplane.errors import Conflict, InvalidArgument, NoSuchResource
 from dataplane.metadata.models import VectorBucketRow
+from dataplane.metadata.models.vector import SYNTHETIC_TENANT_BASE
 
 
 def resolve(tenant: Tenant, names: Collection[str] | None) -> list[str] | None:
@@ -67,6 +68,13 @@ def follow_renaming(name: str, new_name: str) -> None:
         row.save(update_fields=["regions"])
 
 
+def announce_vector_tenants(region: str) -> None:
+    """Record which tenants have vector buckets in this node's region, which other regions cannot see."""
+    rows = VectorBucketRow.objects.filter(tenant_id__lt=SYNTHETIC_TENANT_BASE).order_by("tenant_id")
+    ids = list(rows.values_list("tenant_id", flat=True).distinct())
+    Region.objects.filter(name=region).exclude(vector_tenants=ids).update(vector_tenants=ids)
+
+
 def problem(region_name: str) -> str:
     """Name the tenants that have data in this node's region against their confinement, as after a merge or restore."""
     if (region := regions.find(region_name)) is None:
@@ -99,3 +107,5 @@ def _data_in(tenant: Tenant, region: Region) -> Iterator[str]:
     if region.name == get_deployment().regional.region:
         for name in VectorBucketRow.objects.filter(tenant_id=tenant.pk).values_list("name", flat=True):
             yield f"the vector bucket {name}"
+    elif tenant.pk in region.vector_tenants:
+        yield "vector buckets"

@@ -16,3 +16,18 @@ CREATE TRIGGER closed_key AFTER INSERT OR UPDATE OF seal ON object_version
 
 CREATE TRIGGER closed_key AFTER INSERT ON upload
     FOR EACH ROW WHEN (NEW.seal ->> 'holder' IS NOT NULL) EXECUTE FUNCTION refuse_closed_key();
+
+-- Refuses an object lock in a bucket whose tenant is being purged. See purge/tenant_locks.py.
+CREATE FUNCTION refuse_closed_tenant() RETURNS trigger LANGUAGE plpgsql AS $$
+DECLARE
+    owner_id bigint;
+BEGIN
+    SELECT tenant_id INTO owner_id FROM bucket_state WHERE bucket_id = NEW.bucket_id FOR KEY SHARE;
+    IF EXISTS (SELECT FROM closed_tenant WHERE tenant_id = owner_id AND ended IS NULL) THEN
+        RAISE lock_not_available USING MESSAGE = format('the tenant %s is being purged', owner_id);
+    END IF;
+    RETURN NULL;
+END $$ SET search_path FROM CURRENT;
+
+CREATE TRIGGER closed_tenant AFTER INSERT OR UPDATE OF legal_hold, retain_until ON object_version
+    FOR EACH ROW WHEN (NEW.legal_hold OR NEW.retain_until IS NOT NULL) EXECUTE FUNCTION refuse_closed_tenant();

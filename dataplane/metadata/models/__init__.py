@@ -22,6 +22,7 @@ from dataplane.metadata.models.blob import BlobRow
 from dataplane.metadata.models.bucket_state import (
     BucketStateRow,
     BucketUsageRow,
+    ClosedTenantRow,
     CompressionChangeRow,
     CompressionSavingRow,
 )
@@ -53,6 +54,7 @@ __all__ = [
     "BucketUsageRow",
     "ClassChangeRow",
     "ClosedKeyRow",
+    "ClosedTenantRow",
     "CompressionChangeRow",
     "CompressionSavingRow",
     "GlobalCopyChangeRow",

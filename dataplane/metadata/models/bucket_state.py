@@ -34,6 +34,19 @@ class BucketStateRow(models.Model):
         db_table = "bucket_state"
 
 
+class ClosedTenantRow(models.Model):
+    """A tenant that is being purged, and gets no new object locks. See `dataplane.metadata.purge.tenant_locks`."""
+
+    tenant_id = models.BigIntegerField(primary_key=True)
+    emptied_up_to = models.BigIntegerField(db_default=0)
+    """The ID up to which the tenant's buckets have been emptied."""
+    ended = models.DateTimeField(null=True)
+    """When both databases were rid of the tenant. The row then asks for snapshots until none is older."""
+
+    class Meta:
+        db_table = "closed_tenant"
+
+
 class BucketUsageRow(models.Model):
     """The version and byte counts of a bucket, as of the `usage` position in `journal_cursor`."""
 

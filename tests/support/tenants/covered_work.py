@@ -140,6 +140,8 @@ EXEMPT_JOBS: Final = {
     "It runs only with several regions, and reads the rows that have changed.": "global-copy",
     "It works only with several regions, and reads only the buckets that have a standby.": "standbys",
     "It compares all buckets' totals by design, and reads no object.": "usage-ledger",
+    "It reads the orders to purge, and then all that the tenant has by design.": "tenant-purges",
+    "It works only with several regions, and reads only the vector buckets.": "vector-tenants",
     "It measures the machine, and reads no rows.": "measure-flush measure-scheduling",
     "They work only on a nearly full drive, and on whole files by design.": "shrink-database free-removed-wal",
     "It reads a status file, and no rows.": "database-ports",

@@ -24,6 +24,7 @@ EXEMPT_JOBS: Final[Mapping[str, ExemptWork]] = {
     "lease vectors": ExemptWork.INDEXING,
     "task EmbedDocuments": ExemptWork.INDEXING,
     "lease standbys": ExemptWork.STANDBY,
+    "lease tenant-purges": ExemptWork.PURGE,
     "task BackUpBlobs": ExemptWork.BACKUP,
     "lease backup": ExemptWork.BACKUP,
     "lease metadata-snapshot": ExemptWork.BACKUP,
