@@ -155,7 +155,7 @@ SUBJECTS: Final = (
         models.Bucket,
         (Aspect(Rule.SWITCH, ("public_read",)),),
         deleted=Fate.LIST,
-        ignored=("state", "generation", "assessed_generation", "assessed_public", "term"),
+        ignored=("state", "generation", "assessed_generation", "assessed_public", "had_public_objects", "term"),
     ),
     Subject(models.BucketStandby, deleted=Fate.LIST),
     Subject(models.BucketDocument, (_take("text"),), ("bucket_id", "kind", "name"), ignored=("changed_at",)),

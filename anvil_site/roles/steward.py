@@ -49,6 +49,7 @@ from anvil_site.node.features.access.tenant_purges import tenant_jobs
 from anvil_site.node.features.buckets.access_logs import access_log_job
 from anvil_site.node.features.buckets.lifecycle import lifecycle_job, lifecycle_task
 from anvil_site.node.features.buckets.notifications import open_notification_jobs
+from anvil_site.node.features.buckets.public_objects import public_objects_job
 from anvil_site.node.features.buckets.replication import replication_jobs
 from anvil_site.node.features.buckets.standbys import StandbyJob
 from anvil_site.node.features.monitoring.log_delivery import NodeLogShipper
@@ -214,6 +215,7 @@ def _admin_jobs(
         ScheduledBackups(backup_source(options), node.node_id).periodic_job(),
         *tenant_jobs(options, keeper),
         rest_tokens_job(is_embedded=engine.database_store is not None),
+        public_objects_job(options.region),
         stack.enter_context(relation_writers_job()),
         *stack.enter_context(provider_check_jobs(options)),
     ]

@@ -58,6 +58,8 @@ class Bucket(models.Model):
     assessed_generation = models.BigIntegerField(default=0, db_default=0, editable=False)
     assessed_public = models.BooleanField(default=False, db_default=False, editable=False)
     """Whether the bucket was public at `assessed_generation`. It serves reports, and never access decisions."""
+    had_public_objects = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether a version had a public ACL when the bucket's region last looked. It serves other regions' reports."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -10,7 +10,8 @@ from typing import Final
 from django.db import DatabaseError, InterfaceError, transaction
 from django.db.models import Exists, F, OuterRef, Prefetch, Q, QuerySet, Subquery
 
-from control.models import Bucket, BucketDocument
+from control.deployment import get_deployment_or_none
+from control.models import Bucket, BucketDocument, Region
 from dataplane.access.acl import Ownership, read_acl
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.public_status import PublicSource, public_sources
@@ -46,26 +47,44 @@ def attach_public_objects(buckets: Iterable[Bucket]) -> None:
     rows = list(buckets)
     found = set(_with_public_objects(BucketStateRow.objects.filter(pk__in=[row.pk for row in rows])))
     for row in rows:
-        setattr(row, _HAS_PUBLIC_OBJECTS, row.pk in found)
+        is_reported = row.had_public_objects and row.region.name != _own_region()
+        setattr(row, _HAS_PUBLIC_OBJECTS, is_reported or row.pk in found)
+
+
+def report_public_objects(region: str) -> None:
+    """Tell the other regions which of this one's buckets have public objects."""
+    if not Region.objects.exclude(name=region).exists():
+        return
+    own, found = Bucket.objects.filter(region__name=region), set(_public_states(BucketStateRow.objects.all()))
+    changed = sorted(found.symmetric_difference(own.filter(had_public_objects=True).values_list("pk", flat=True)))
+    for start in range(0, len(changed), BATCH_SIZE):
+        batch = changed[start : start + BATCH_SIZE]
+        own.filter(pk__in=batch).update(had_public_objects=Q(pk__in=[0, *found.intersection(batch)]))
+
+
+def _own_region() -> str:
+    deployment = get_deployment_or_none()
+    return "" if deployment is None else deployment.regional.region
+
+
+def _public_states(states: QuerySet[BucketStateRow]) -> list[int]:
+    versions = ObjectVersionRow.objects.filter(bucket_id=OuterRef("pk"), acl__regex=PUBLIC_ACL_PATTERN)
+    # As a scalar subquery, it stops at the first version of each bucket.
+    public = states.alias(found=Subquery(versions.values("id")[:1])).filter(found__isnull=False)
+    return list(public.values_list("pk", flat=True))
 
 
 def _with_public_objects(states: QuerySet[BucketStateRow]) -> list[int]:
     """Return the IDs of those of this region's buckets in which a version has a public ACL."""
-    versions = ObjectVersionRow.objects.filter(bucket_id=OuterRef("pk"), acl__regex=PUBLIC_ACL_PATTERN)
     try:
-        # As a scalar subquery, it stops at the first version of each bucket.
-        return list(
-            states.alias(found=Subquery(versions.values("id")[:1]))
-            .filter(found__isnull=False)
-            .values_list("pk", flat=True)
-        )
+        return _public_states(states)
     except DatabaseError, InterfaceError:
         logger.warning("The regional database cannot say which buckets have public objects.", exc_info=True)
         return []
 
 
 def sources_of(bucket: Bucket) -> tuple[PublicSource, ...]:
-    """Return what makes the bucket public. The objects of a bucket in another region are not examined."""
+    """Return what makes the bucket public. For the objects in another region, its last report counts."""
     if not hasattr(bucket, _HAS_PUBLIC_OBJECTS):
         attach_public_objects([bucket])
     return public_settings(bucket, public_objects=getattr(bucket, _HAS_PUBLIC_OBJECTS))
@@ -96,7 +115,11 @@ def public_ids(buckets: QuerySet[Bucket]) -> Iterator[int]:
     """Yield the IDs of the public buckets among `buckets`."""
     by_settings = set(_public_by_settings(buckets))
     yield from by_settings
-    others = [pk for pk in _with_public_objects(BucketStateRow.objects.all()) if pk not in by_settings]
+    with_objects = set(_with_public_objects(BucketStateRow.objects.all()))
+    if (deployment := get_deployment_or_none()) is not None and deployment.other_regions:
+        reported = buckets.filter(had_public_objects=True).exclude(region__name=deployment.regional.region)
+        with_objects.update(reported.order_by().values_list("pk", flat=True))
+    others = sorted(with_objects - by_settings)
     for start in range(0, len(others), BATCH_SIZE):
         batch = Bucket.objects.filter(pk__in=buckets.filter(pk__in=others[start : start + BATCH_SIZE]).values("pk"))
         yield from (row.pk for row in with_access_documents(batch) if public_settings(row, public_objects=True))

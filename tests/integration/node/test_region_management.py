@@ -195,6 +195,18 @@ def test_the_console_changes_settings_and_downloads(sites: Sites, bucket: str) -
     assert zipfile.ZipFile(io.BytesIO(archive.content)).read("large") == large
 
 
+@pytest.mark.long
+def test_a_bucket_with_a_public_object_is_listed_as_public(sites: Sites, bucket: str) -> None:
+    def listed() -> Any:
+        return sites.rest.get("buckets/", params={"name": bucket}).json()["results"][0]["public_through"]
+
+    sites.america.s3.put_object_acl(Bucket=bucket, Key="notes.txt", ACL="public-read")
+    wait_until(lambda: listed() == ["objects"], "america reports the object")
+    assert bucket in sites.admin.page(f"{BUCKETS}?access=public")
+    sites.america.s3.put_object_acl(Bucket=bucket, Key="notes.txt", ACL="private")
+    wait_until(lambda: not listed(), "america reports that it is private")
+
+
 def test_the_search_indexes_of_either_region_can_be_shown(sites: Sites) -> None:
     assert scope_of(sites.admin.page(f"{BUCKETS}indexes/?region=america")) == "Region america"
     assert scope_of(sites.admin.page("/admin/metadata/personaldbgrouprow/")) == "Region america"

@@ -142,6 +142,7 @@ EXEMPT_JOBS: Final = {
     "It compares all buckets' totals by design, and reads no object.": "usage-ledger",
     "It reads the orders to purge, and then all that the tenant has by design.": "tenant-purges",
     "It works only with several regions, and reads only the vector buckets.": "vector-tenants",
+    "It works only with several regions, and reads one index entry for each bucket.": "public-objects",
     "It measures the machine, and reads no rows.": "measure-flush measure-scheduling",
     "They work only on a nearly full drive, and on whole files by design.": "shrink-database free-removed-wal",
     "It reads a status file, and no rows.": "database-ports",
