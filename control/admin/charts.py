@@ -11,13 +11,13 @@ from django.db.models import Sum
 from django.http import HttpRequest, HttpResponse
 from django.utils import timezone
 
-from control.admin.usage import usage_of
+from control.admin.usage import in_own_region, usage_of
 from control.deployment import get_deployment
 from control.models import Bucket, Node, Store, Tenant
 from control.services.topology.capacity import total_capacity
 from control.services.topology.lost_stores import usable_stores
 from control.sizes import in_units
-from control.statistics.bucket_usage import usage_rows
+from control.statistics.bucket_usage import own_usage_rows
 from control.statistics.charts import COUNT, SECONDS, SIZE, Chart, ChartSeries, draw, format_step_time, ticks
 from control.statistics.forecast import format_forecast
 from control.statistics.history import SPANS, HistoryPoint, HistorySpan, StatisticsHistory, history_of, merge_points
@@ -60,8 +60,8 @@ def _region() -> str:
     return get_deployment().regional.region
 
 
-def _stored_bytes(bucket_ids: Sequence[int] | None) -> int:
-    rows = BucketUsageRow.objects.all() if bucket_ids is None else usage_rows(bucket_ids)
+def _stored_bytes(tenant: Tenant | None) -> int:
+    rows = BucketUsageRow.objects.all() if tenant is None else own_usage_rows(tenant)
     return int(rows.aggregate(bytes=Sum("bytes"))["bytes"] or 0)
 
 
@@ -79,8 +79,8 @@ def _subject_of(row: Any) -> ChartSubject | None:
             usage = usage_of(row)
             return ChartSubject(bucket_subject(row.pk), None if usage is None else usage.bytes, row.quota_bytes)
         case Tenant():
-            ours = list(row.buckets.filter(region__name=_region()).values_list("pk", flat=True))
-            return ChartSubject(tenant_subject(row.pk), _stored_bytes(ours), row.quota_bytes)
+            quota = None if get_deployment().other_regions else row.quota_bytes  # It covers all regions.
+            return ChartSubject(tenant_subject(row.pk), _stored_bytes(row), quota)
         case Node() if row.region.name == _region():
             return _with_drives(node_subject(row.node_id), row.stores)
     return None
@@ -119,6 +119,7 @@ def _panel(request: HttpRequest, find: Any) -> dict[str, Any]:
     starts = [point.starts for point in history.points]
     return {
         "charts": charts,
+        "chart_scope": in_own_region(),
         "chart_zone": str(zone),
         "charts_without_requests": not history.total.requests,
         "chart_spans": [{"name": name, "current": name == span.name} for name in SPANS],

@@ -17,6 +17,7 @@ from control.admin.charts import charts_of, region_charts
 from control.admin.getting_started import SETUP_COLLAPSE_VERSIONS, setup_context
 from control.admin.operations.repair import repair_card
 from control.admin.tenancy import tenant_of
+from control.admin.usage import in_own_region
 from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
 from control.services import (
@@ -35,8 +36,7 @@ from control.services.topology.drive_performance import slow_notices
 from control.services.topology.failure_tolerance import current_policy
 from control.services.topology.lost_stores import usable_stores
 from control.sizes import in_units
-from control.statistics.bucket_usage import usage_rows
-from dataplane.metadata.models import BucketUsageRow
+from control.statistics.bucket_usage import coverage, held_elsewhere, own_usage_rows
 from dataplane.telemetry.auth_events import ACTION_PREFIX
 
 LAST_CHANGES = 10
@@ -52,7 +52,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     )
     if (tenant_id := tenant_of(request)) is not None:
         return context | _tenant_context(request, Tenant.objects.get(pk=tenant_id))
-    usage = _usage_totals(BucketUsageRow.objects.all())
+    usage = _usage_totals(None)
     context["cards"] = [_stored_card(usage), _free_space_card(), _buckets_card(Bucket.objects.all()), _tenants_card()]
     context |= setup_context(request)
     context["setup_is_open"] = usage is not None and usage["versions"] < SETUP_COLLAPSE_VERSIONS
@@ -73,8 +73,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
 
 def _tenant_context(request: HttpRequest, tenant: Tenant) -> dict[str, Any]:
     """Return the overview's context for a tenant administrator."""
-    buckets = list(tenant.buckets.values_list("pk", flat=True))
-    usage = _usage_totals(usage_rows(buckets))
+    usage = _usage_totals(tenant)
     keys = Credential.objects.filter(enabled=True, app__tenant=tenant).count()
     return {
         "notices": destination_health.problems(tenant),
@@ -107,19 +106,22 @@ def _card(title: str, value: object, note: str, model: str, query: str = "") -> 
     return {"title": title, "value": value, "note": note, "url": reverse(f"admin:control_{model}_changelist") + query}
 
 
-def _usage_totals(rows: QuerySet[BucketUsageRow]) -> dict[str, int] | None:
-    """Return the total versions and bytes of the usage rows, or None if the regional database is unavailable."""
+def _usage_totals(tenant: Tenant | None) -> dict[str, int] | None:
+    """Return the versions and bytes in all regions, or None if the regional database is unavailable."""
+    rows, elsewhere = own_usage_rows(tenant), held_elsewhere(tenant)
     try:
         usage = rows.aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
     except DatabaseError, InterfaceError:
         return None
-    return {name: value or 0 for name, value in usage.items()}
+    return {name: (value or 0) + getattr(elsewhere, name) for name, value in usage.items()}
 
 
 def _stored_card(usage: dict[str, int] | None) -> dict[str, Any]:
     if usage is None:
         return _card("Stored", "unknown", "the regional database is unreachable", "bucket")
-    return _card("Stored", in_units(usage["bytes"]), count_label(usage["versions"], "object version"), "bucket")
+    return _card(
+        f"Stored{coverage()}", in_units(usage["bytes"]), count_label(usage["versions"], "object version"), "bucket"
+    )
 
 
 def _free_space_card() -> dict[str, Any]:
@@ -132,7 +134,7 @@ def _free_space_card() -> dict[str, Any]:
     note = f"of {in_units(capacity.capacity_bytes)} on {count_label(capacity.drives, 'drive')}"
     if capacity.drives < len(stores):
         note = f"{note} with {len(stores):,} data directories"
-    card = _card("Free space", in_units(capacity.free_bytes), note, "store")
+    card = _card(f"Free space{in_own_region()}", in_units(capacity.free_bytes), note, "store")
     return card | {"capacity": capacity}
 
 
@@ -141,7 +143,8 @@ def _buckets_card(buckets: QuerySet[Bucket], limit: int | None = None) -> dict[s
     note = f"{public:,} public" if public else "all private" if total else "none yet"
     if limit is not None:
         note = f"{note}, {limit:,} allowed"
-    return _card("Buckets", f"{total:,}", note, "bucket", "?access=public" if public else "") | {"warns": bool(public)}
+    title = "Buckets in all regions" if get_deployment().other_regions else "Buckets"
+    return _card(title, f"{total:,}", note, "bucket", "?access=public" if public else "") | {"warns": bool(public)}
 
 
 def _tenants_card() -> dict[str, Any]:

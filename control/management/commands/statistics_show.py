@@ -24,10 +24,12 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
+        from control.models import Region
         from control.statistics.subjects import COLUMNS, history_rows, resolve_subject
 
+        region = get_deployment().regional.region
         subject = resolve_subject(
-            get_deployment().regional.region,
+            region,
             bucket=options["bucket"],
             tenant=options["tenant_name"],
             node=options["node"],
@@ -36,3 +38,5 @@ class Command(ControlCommand):
         if options["format"] == "table":
             rows = [row for row in rows if row["requests"]]  # Idle periods would clutter the table.
         self.list(rows, columns=COLUMNS[:9])
+        if not (options["bucket"] or options["node"]) and Region.objects.count() > 1:
+            self.stderr.write(f"These figures cover only the region {region}. `anvil admin usage` covers all regions.")

@@ -28,6 +28,7 @@ from anvil_site import __version__
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.region_calls.client import PATH, REQUEST
 from control.management.commands.buckets_create import Command as CreateCommand
+from control.sizes import in_units
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.standby.channel import MessageWriter
@@ -205,6 +206,35 @@ def test_a_bucket_with_a_public_object_is_listed_as_public(sites: Sites, bucket:
     assert bucket in sites.admin.page(f"{BUCKETS}?access=public")
     sites.america.s3.put_object_acl(Bucket=bucket, Key="notes.txt", ACL="private")
     wait_until(lambda: not listed(), "america reports that it is private")
+
+
+@pytest.mark.long
+def test_totals_cover_both_regions_and_count_a_standby_once(sites: Sites) -> None:
+    def text(person: Person, path: str) -> str:
+        return " ".join(re.sub(r"<[^>]*>", " ", person.page(path)).split())
+
+    tenant_id = sites.rest.post("tenants/", json={"name": "initech"}).json()["id"]
+    for region, mebibytes in (("america", 2), ("europe", 1)):
+        name = f"initech-{region}"
+        sites.rest.post("buckets/", json={"name": name, "tenant": "initech", "region": region, "object_lock": True})
+        url = sites.rest.post(f"buckets/{name}/presign/", json={"key": "k", "method": "PUT"}).json()["url"]
+        httpx.put(url, content=bytes(mebibytes << 20), trust_env=False).raise_for_status()
+    sites.run("standbys_add", "--bucket", "initech-america", "--region", "europe")
+    wait_until(lambda: sites.run("standbys_list", "--bucket", "initech-america")[0]["state"] == "following", "copied")
+
+    owner = sites.person("ian", "TenantAdmin", "initech")
+    wait_until(lambda: "Stored in all regions 3.0 MiB 2 object versions" in text(owner, "/admin/"), "america reports")
+    assert "Requests and capacity in europe" in text(owner, "/admin/")
+    assert "initech-america private 2.0 MiB 1 version" in text(owner, BUCKETS)
+    assert "3.0 MiB in all regions; 2 versions" in text(sites.admin, f"/admin/control/tenant/{tenant_id}/change/")
+    listed = sites.rest.get("buckets/", params={"tenant__name": "initech"}).json()["results"]
+    assert [each["stored_bytes"] for each in listed] == [2 << 20, 1 << 20]
+
+    def overview_matches_list() -> bool:
+        total = sum(each["stored_bytes"] for each in sites.rest.get("buckets/").json()["results"])
+        return f"Stored in all regions {in_units(total)}" in text(sites.admin, "/admin/")
+
+    wait_until(overview_matches_list, "the overview has the sum of all buckets")
 
 
 def test_the_search_indexes_of_either_region_can_be_shown(sites: Sites) -> None:
