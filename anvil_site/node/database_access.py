@@ -211,8 +211,10 @@ def _region_client(region: str) -> OtherRegions:
     from anvil_site.node.command_keys import require_server_keys  # noqa: PLC0415 - few commands call another region
     from anvil_site.region_calls.client import RegionCallClient  # noqa: PLC0415
     from control.services.topology import regions  # noqa: PLC0415
+    from s3gateway.regions import links  # noqa: PLC0415
     from s3gateway.settings import GatewaySettings  # noqa: PLC0415
 
+    links.logger.disabled = True  # The command prints the reason itself.
     endpoints, outdated = regions.endpoints(exclude=region), regions.outdated()
     settings = GatewaySettings(region, region_endpoints=endpoints, outdated_regions=outdated)
     return RegionCallClient(settings, require_server_keys())

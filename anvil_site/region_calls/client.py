@@ -14,7 +14,6 @@ from control.other_regions import RegionUnavailable
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing
-from dataplane.net.sessions import describe_failure
 from dataplane.standby.channel import Frame, MessageReader, MessageWriter
 from s3gateway.regions.forwarded_requests import RegionKeys, WrappedRequest
 from s3gateway.regions.links import SILENT, NoLinkError, RegionLink, RegionLinks
@@ -72,7 +71,7 @@ class RegionCallClient:
         except NoLinkError as error:
             raise RegionUnavailable(region, f"is unreachable: {error.why}. Try again later.") from None
         except (aiohttp.ClientError, TimeoutError, DecryptionError, EncryptionKeyMissing) as error:
-            why = SILENT if isinstance(error, TimeoutError) else f"its answer broke off ({describe_failure(error)})"
+            why = SILENT if isinstance(error, TimeoutError) else "its answer broke off"
             raise RegionUnavailable(region, f"is unreachable: {why}. Try again later.", may_have_run=True) from None
 
     async def _send(self, region: str, message: bytes) -> RemoteResponse:
