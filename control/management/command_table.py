@@ -198,7 +198,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "tokens_create": CommandInfo("admin tokens create", target="--name"),
     "tokens_list": CommandInfo("admin tokens list"),
     "tokens_revoke": CommandInfo("admin tokens revoke", target="--name"),
-    "trace": CommandInfo("trace", works_in_cuts=True),
+    "trace": CommandInfo("trace", works_in_cuts=True, any_region=True),
     "usage": CommandInfo("admin usage", read_only=True),
     "users_create": CommandInfo("admin users create", target="--username"),
     "users_delete": CommandInfo("admin users delete", target="--username", revokes=True),

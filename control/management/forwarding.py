@@ -71,4 +71,5 @@ async def _print_output(
             if "stream" in frame:
                 stream = command.stdout if frame["stream"] == "stdout" else command.stderr
                 stream.write(frame["text"], style_func=str, ending="")
+                stream.flush()
     return frame

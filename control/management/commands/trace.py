@@ -6,6 +6,7 @@ import json
 import time
 from argparse import ArgumentParser
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from control.management.output import ControlCommand, printable
@@ -15,10 +16,11 @@ POLL_SECONDS = 0.5
 
 class Command(ControlCommand):
     help = "Show requests of all nodes live, until Ctrl+C. Nothing is recorded while nobody watches."
+    answers_without_region = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--method", help="only GET, PUT, ..., or only an operation such as GetObject")
-        parser.add_argument("--bucket", help="only of this bucket")
+        parser.add_argument("--bucket", help="only of this bucket, in its region")
         parser.add_argument("--status", help="only this status, as 404, or 4 for all from 400 to 499")
         parser.add_argument("--slower", metavar="MS", help="only requests that took so many milliseconds or more")
         parser.add_argument("--errors", action="store_true", help="only requests that failed")
@@ -26,6 +28,10 @@ class Command(ControlCommand):
         parser.add_argument("--app", metavar="[TENANT/]NAME", help="only requests of this app, or with one of its keys")
         parser.add_argument("--access-key", help="only requests that tried this access key, even if it is unknown")
         parser.add_argument("--seconds", type=float, default=0, help="end after so long; default: never")
+
+    def handle(self, *arguments: Any, **options: Any) -> None:
+        with suppress(KeyboardInterrupt):
+            super().handle(*arguments, **options)
 
     def run(self, **options: Any) -> None:
         from control.statistics.tracing import parse_filter, poll_trace, start_trace, stop_trace
@@ -36,13 +42,12 @@ class Command(ControlCommand):
         try:
             while time.monotonic() < deadline:
                 time.sleep(POLL_SECONDS)
+                self.stdout.write("", ending="")  # This ends the trace once a caller in another region has left.
                 after, lines, dropped = poll_trace(watcher, after)
                 for line in lines:
                     self._print_line(line)
                 if dropped:
                     self.stderr.write(f"{dropped} more were too many to show: narrow what you watch.")
-        except KeyboardInterrupt:
-            pass
         finally:
             stop_trace(watcher)
 

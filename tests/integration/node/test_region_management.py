@@ -11,6 +11,7 @@ import json
 import os
 import re
 import signal
+import subprocess
 import time
 import zipfile
 from collections.abc import Iterator
@@ -31,6 +32,7 @@ from control.management.commands.buckets_create import Command as CreateCommand
 from control.sizes import in_units
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
+from dataplane.metadata.models import TraceWatcherRow
 from dataplane.standby.channel import MessageWriter
 from tests.integration.node.test_regions import Region, two_regions
 from tests.support.html_forms import Form, forms_of
@@ -365,6 +367,27 @@ def test_other_commands_ask_the_buckets_region(sites: Sites, bucket: str) -> Non
     asked = ("--client-id", sites.europe.key["AccessKeyId"], "--action", "s3:GetObject")
     assert "note" not in sites.run("policies_explain", *asked, "--resource", f"{bucket}/notes.txt")
     assert "no such region" in sites.refuse("buckets_list_unclaimed", "--region", "asia", status=2)
+
+
+@pytest.mark.long
+def test_a_trace_watches_the_buckets_region_until_it_is_interrupted(sites: Sites, bucket: str, tmp_path: Path) -> None:
+    def is_traced() -> bool:
+        sites.america.s3.head_object(Bucket=bucket, Key="notes.txt")
+        return "HeadObject" in output.read_text()
+
+    def watchers() -> Any:
+        with psycopg.connect(sites.america.node.environ["REGIONAL_DATABASE_URL"]) as connection:
+            return connection.execute(f"SELECT FROM {TraceWatcherRow._meta.db_table}").rowcount  # noqa: S608
+
+    node, output = sites.europe.node, tmp_path / "trace"
+    command = node.software.command("trace", "--bucket", bucket)
+    with output.open("w") as file, subprocess.Popen(command, env=node.environ, stdout=file) as tracing:
+        try:
+            wait_until(is_traced, "a request is shown")
+        finally:
+            tracing.send_signal(signal.SIGINT)
+    assert tracing.returncode == 0
+    wait_until(lambda: not watchers(), "america ends the trace")
 
 
 @pytest.mark.long
