@@ -19,7 +19,7 @@ from dataplane.contracts.buckets import Versioning
 from dataplane.contracts.objects import LINK_METADATA
 from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
 
-UNDO, USAGE, MOVE, UNFINISHED = "control_undo", "control_usage", "control_move", "control_unfinished_uploads"
+UNDO, USAGE, MOVE, UNFINISHED = "control_undo", "control_folder_sizes", "control_move", "control_unfinished_uploads"
 ARCHIVE, ARCHIVE_CHECK, DELETION_COUNT = "control_archive", "control_archive_check", "control_deletion_count"
 
 
