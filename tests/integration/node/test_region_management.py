@@ -229,7 +229,7 @@ def test_totals_cover_both_regions_and_count_a_standby_once(sites: Sites) -> Non
     assert "Requests and capacity in europe" in text(owner, "/admin/")
     assert "initech-america private 2.0 MiB 1 version" in text(owner, BUCKETS)
     assert "3.0 MiB in all regions; 2 versions" in text(sites.admin, f"/admin/control/tenant/{tenant_id}/change/")
-    listed = sites.rest.get("buckets/", params={"tenant__name": "initech"}).json()["results"]
+    listed = sites.rest.get("buckets/", params={"tenant": "initech"}).json()["results"]
     assert [each["stored_bytes"] for each in listed] == [2 << 20, 1 << 20]
 
     def overview_matches_list() -> bool:
@@ -302,6 +302,7 @@ def test_commands_manage_a_bucket(sites: Sites) -> None:
     assert sites.run("buckets_delete", "--bucket", "by-command") == {"deleted": "by-command"}
 
 
+@pytest.mark.long
 def test_a_file_is_applied_with_the_secrets_of_its_own_machine(sites: Sites, tmp_path: Path) -> None:
     (tmp_path / "secret").write_text(secret := os.urandom(20).hex())
     key = {"access_key": {"env": "APPLIED_KEY"}, "secret_key": {"file": "secret"}}
@@ -377,7 +378,7 @@ def test_a_trace_watches_the_buckets_region_until_it_is_interrupted(sites: Sites
 
     def watchers() -> Any:
         with psycopg.connect(sites.america.node.environ["REGIONAL_DATABASE_URL"]) as connection:
-            return connection.execute(f"SELECT FROM {TraceWatcherRow._meta.db_table}").rowcount  # noqa: S608
+            return connection.execute(f"SELECT FROM {TraceWatcherRow._meta.db_table}").rowcount
 
     node, output = sites.europe.node, tmp_path / "trace"
     command = node.software.command("trace", "--bucket", bucket)
