@@ -53,7 +53,7 @@ THINGS: Final = (
             "search",
             "archive",
             "archive_check",
-            "usage",
+            "folder_sizes",
             "move",
             "unfinished_uploads",
         ),
