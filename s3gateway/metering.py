@@ -6,10 +6,11 @@ import time
 from typing import Final
 
 from dataplane.contracts.usage import RequestClass, request_class
-from dataplane.usage.meter import LONG_REQUEST_SECONDS, UsageMeter
+from dataplane.usage.meter import LONG_REQUEST_SECONDS, UsageMeter, is_stranger
 from s3gateway.accounting import RequestOutcome
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.stream import RequestStream
+from s3gateway.routing.spec import BodyKind
 
 _DECODED_LENGTH: Final = b"x-amz-decoded-content-length"
 _MAX_DIGITS: Final = 19
@@ -30,16 +31,13 @@ class RequestMetering:
         counted = self._counted.pop(outcome, None) if self._counted else None
         if context.is_counted_elsewhere:
             return
-        code, sent = outcome.code, outcome.sent_bytes
-        received = _payload_bytes(context, stream) if stream.received_bytes else 0
+        received, sent = _payload_bytes(context, stream) if stream.received_bytes else 0, outcome.sent_bytes
         kind = RequestClass.OTHER if context.operation is None else request_class(context.operation.name)
-        if code in _INTERRUPTED:
-            if context.bucket is None and context.bucket_name:
+        if outcome.code >= "4":
+            if outcome.code in _INTERRUPTED and context.bucket is None and context.bucket_name:
                 return  # It may have been forwarded, and then the bucket's region counts it.
-        elif code >= "5" or code in ("401", "403"):
-            kind, received, sent = RequestClass.FAILED, 0, 0
-        elif code >= "4":
-            sent = 0
+            if not _has_transferred(context, outcome, stream):
+                kind, received, sent = kind if _is_own_mistake(context, outcome) else RequestClass.FAILED, 0, 0
         if counted is not None:
             received, sent = max(received - counted[0], 0), max(sent - counted[1], 0)
         self._meter.count(context.bucket, context.principal, kind, received, sent)
@@ -48,10 +46,28 @@ class RequestMetering:
         started_before = time.monotonic() - LONG_REQUEST_SECONDS
         for outcome, (context, stream) in self.running.items():
             is_served_here = context.bucket is not None and not context.is_counted_elsewhere
-            if is_served_here and outcome.started_at <= started_before and outcome.code < "4":
+            if is_served_here and outcome.started_at <= started_before and _has_transferred(context, outcome, stream):
                 before = self._counted.get(outcome, (0, 0))
                 received, sent = self._counted[outcome] = _payload_bytes(context, stream), outcome.sent_bytes
                 self._meter.count(context.bucket, None, None, received - before[0], sent - before[1])
+
+
+def _has_transferred(context: RequestContext, outcome: RequestOutcome, stream: RequestStream) -> bool:
+    """Return whether the bytes count of a request that is running, was interrupted or has the status of an error."""
+    if context.failure is not None:
+        return False
+    if outcome.sent_bytes:  # A website's error document is an object like any other.
+        return outcome.code < "4" or outcome.code in _INTERRUPTED or context.for_browser
+    if outcome.code not in ("", *_INTERRUPTED):
+        return False
+    operation = context.operation
+    is_authorized_first = operation is not None and operation.body is BodyKind.STREAM and not operation.signed_in_body
+    return (is_authorized_first and stream.received_bytes > 0) or not is_stranger(context.bucket, context.principal)
+
+
+def _is_own_mistake(context: RequestContext, outcome: RequestOutcome) -> bool:
+    code = outcome.code
+    return code < "499" and code not in ("401", "403") and not is_stranger(context.bucket, context.principal)
 
 
 def _payload_bytes(context: RequestContext, stream: RequestStream) -> int:

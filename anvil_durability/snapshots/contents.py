@@ -26,6 +26,7 @@ from dataplane.metadata.database.tables import (
 from dataplane.metadata.models import ClosedTenantRow, RetiredBlobsRow, TaskRow
 from dataplane.metadata.redundancy.recode_rows import HELD_PRIORITY
 from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.metadata.usage.ledger import DAY_SECONDS
 
 _BOOKKEEPING: Final = frozenset(
     {
@@ -83,6 +84,8 @@ def read_state(key_ids: Iterable[str]) -> DatabaseState:
             cursor.execute(_ACTIVITY, [sorted(set(tables[alias]) - _BOOKKEEPING), JOURNAL_SEQUENCE])
             now, activity = cursor.fetchone()
         parts.append(activity)
+    # Requests that only read leave nothing but usage, of which a recovery should lose at most a day.
+    parts.append(str(now // DAY_SECONDS))
     held = TaskRow.objects.filter(kind=TaskKind.DELETE_OBJECT, priority=HELD_PRIORITY, dead=False)
     if RetiredBlobsRow.objects.exists() or held.exists():
         parts.append(str(now))  # Their space returns only when newer snapshots replace those that refer to them.

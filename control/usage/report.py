@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from itertools import chain
@@ -12,9 +12,10 @@ from typing import Any, Final
 
 from django.db import connection
 
-from control.models import Bucket, DailyUsage, Region, Tenant, UsageLedger
+from control.models import Bucket, DailyUsage, Node, NodeState, Region, Tenant, UsageLedger
 from control.services import region_status
 from control.services.topology import regions
+from control.services.topology.node_versions import LAST_RELEASE
 from control.services.topology.nodes import LOST_AFTER_SECONDS
 from dataplane.contracts.usage import COUNTERS
 from dataplane.errors import InvalidArgument, NoSuchResource
@@ -162,9 +163,11 @@ def _line(keys: Sequence[str], row: Sequence[Any]) -> Line:
 
 
 def _gaps(query: UsageQuery, now: datetime) -> tuple[list[str], list[str]]:
-    """Return the messages about the regions that are yet to report, and about those that began to record late."""
+    """Return the messages about the regions that are yet to report, and about usage that is not recorded."""
     missing, notes, seen = [], [], region_status.last_seen()
     ledgers = list(UsageLedger.objects.exclude(reported_at=None).order_by("started_at"))
+    old_nodes = Node.objects.filter(version__startswith=LAST_RELEASE).exclude(state=NodeState.REMOVED)
+    outdated = set(old_nodes.values_list("region__name", flat=True))
     for region in Region.objects.filter(name__in=seen if query.region is None else seen.keys() & {query.region}):
         if day_of(region.created_at) > query.last_day or query.first_day > day_of(now):
             continue
@@ -172,7 +175,7 @@ def _gaps(query: UsageQuery, now: datetime) -> tuple[list[str], list[str]]:
         if not own or own[-1].reported_at is None:
             missing.append(f"The region {region.name} has not reported any usage yet. Check `anvil cluster status`.")
             continue
-        reported_at, started_at = own[-1].reported_at, own[0].started_at
+        reported_at = own[-1].reported_at
         is_silent = seen[region.name] < now - timedelta(seconds=LOST_AFTER_SECONDS)
         open_day = first_open_day(reported_at)
         if open_day <= query.last_day and (is_silent or open_day < day_of(now)):
@@ -180,9 +183,22 @@ def _gaps(query: UsageQuery, now: datetime) -> tuple[list[str], list[str]]:
                 f"The region {region.name} has reported its usage only until {_in_utc(reported_at)}. A day is complete "
                 "a minute after it ends. If that has passed, check `anvil cluster status`."
             )
-        if started_at > region.created_at + _START_DELAY and query.first_day <= day_of(started_at):
-            notes.append(f"The region {region.name} has recorded usage only since {_in_utc(started_at)}.")
+        notes += _unrecorded_times(query, region, own)
+        if region.name in outdated:
+            notes.append(
+                f"The region {region.name} counts only the requests of its upgraded nodes. Upgrade the others."
+            )
     return missing, notes
+
+
+def _unrecorded_times(query: UsageQuery, region: Region, ledgers: Sequence[UsageLedger]) -> Iterator[str]:
+    """Describe the times before the region's first ledger and between two, which an upgrade or a restore leaves."""
+    since = region.created_at
+    for ledger in ledgers:
+        until = ledger.started_at
+        if until > since + _START_DELAY and query.first_day <= day_of(until) and day_of(since) <= query.last_day:
+            yield f"The region {region.name} has no record of its usage from {_in_utc(since)} to {_in_utc(until)}."
+        since = ledger.reported_at or until
 
 
 def _in_utc(moment: datetime) -> str:

@@ -15,7 +15,7 @@ class RequestClass(enum.IntEnum):
     OTHER = 4
     """Calls of IAM, STS and MinIO's admin API, and requests that name no operation."""
     FAILED = 5
-    """Requests without permission, which anybody can send, and those that the node could not serve."""
+    """Requests that were denied or could not be served, and all of strangers that did not succeed."""
 
 
 REQUEST_COUNTERS: Final = tuple(f"{each.name.lower()}_requests" for each in RequestClass)

@@ -16,6 +16,11 @@ LONG_REQUEST_SECONDS: Final = 4.0
 """The age from which the bytes of a request are counted while it runs, so that a crash loses few of them."""
 
 
+def is_stranger(bucket: BucketRecord | None, caller: Principal | None) -> bool:
+    """Return whether another tenant than the caller's pays. Only its successful requests may then cost anything."""
+    return bucket is not None and (caller is None or caller.tenant_id != bucket.tenant_id)
+
+
 class UsageMeter:
     """Accumulates counts until `take` collects them. It is not thread-safe."""
 

@@ -199,6 +199,7 @@ class _Admission:
         except BaseException as error:
             self._end(error)
             raise
+        usage_of_call().is_admitted = True
         call.bind_change_origin()
         return self._admitted
 

@@ -71,6 +71,7 @@ RESTART = statement(
 )
 CLEAR = statement(f"DELETE FROM {USAGE_DAY}")
 MARK = statement(f"UPDATE {USAGE_LEDGER} SET measured = %(now)s::timestamptz")
+HAS_BACKLOG = statement(f"SELECT FROM {USAGE_BATCH} WHERE day < %(today)s::text::date LIMIT 1")
 HAS_BATCHES = statement(f"SELECT FROM {USAGE_BATCH} LIMIT 1")
 
 CARRY_OVER = statement(
@@ -262,5 +263,7 @@ async def _update(connection: Connection, measure: bytes, measured: datetime, no
         await connection.execute(CARRY_OVER, {"last_day": str(last_day), "day": str(today - timedelta(days_ago))})
     await connection.execute(COMPACT)
     await connection.execute(ADD_BATCHES, {"today": str(today)})
+    while (await connection.execute(HAS_BACKLOG, {"today": str(today)})).rowcount:  # This update may close their day.
+        await connection.execute(ADD_BATCHES, {"today": str(today)})
     await connection.execute(measure, {"today": str(today), "seconds_left": seconds_left(now)})
     await connection.execute(MARK, {"now": now})

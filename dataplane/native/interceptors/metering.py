@@ -14,7 +14,7 @@ from dataplane.contracts.principals import Principal
 from dataplane.contracts.usage import RequestClass, request_class
 from dataplane.native.interceptors.metrics import http_status
 from dataplane.telemetry.traffic import TrafficCounter
-from dataplane.usage.meter import LONG_REQUEST_SECONDS, UsageMeter
+from dataplane.usage.meter import LONG_REQUEST_SECONDS, UsageMeter, is_stranger
 
 _FAILURES: Final = frozenset({"401", "403", "500"})
 
@@ -22,7 +22,9 @@ _FAILURES: Final = frozenset({"401", "403", "500"})
 class CallUsage:
     """What one call has used so far. The code that serves the call fills it in."""
 
-    __slots__ = ("began", "bucket", "caller", "metered_received", "metered_sent", "received_bytes", "sent_bytes")
+    __slots__ = (
+        "began", "bucket", "caller", "is_admitted", "metered_received", "metered_sent", "received_bytes", "sent_bytes",
+    )  # fmt: skip
 
     def __init__(self) -> None:
         self.began = time.monotonic()
@@ -30,6 +32,12 @@ class CallUsage:
         self.caller: Principal | None = None
         self.received_bytes = self.sent_bytes = 0
         self.metered_received = self.metered_sent = 0
+        self.is_admitted = False
+
+    @property
+    def may_cost(self) -> bool:
+        """Whether the call counts even though it has not succeeded, or not yet."""
+        return self.is_admitted or not is_stranger(self.bucket, self.caller)
 
 
 current_usage: Final[ContextVar[CallUsage]] = ContextVar("native_call_usage")
@@ -51,9 +59,12 @@ class CallMetering:
 
     def finish(self, usage: CallUsage, method: str, code: str, seconds: float) -> None:
         status = str(http_status(code))
-        if status in _FAILURES or code == "RESOURCE_EXHAUSTED":
+        if code == "OK" or (code == "CANCELLED" and usage.may_cost):
+            self._count(usage, request_class(method))
+        elif status in _FAILURES or code == "RESOURCE_EXHAUSTED" or is_stranger(usage.bucket, usage.caller):
             self._meter.count(usage.bucket, usage.caller, RequestClass.FAILED, 0, 0)
         else:
+            usage.metered_received = usage.received_bytes  # The upload was refused.
             self._count(usage, request_class(method))
         self._traffic.count(
             usage.bucket,
@@ -67,7 +78,7 @@ class CallMetering:
     def _count_progress(self) -> None:
         began_before = time.monotonic() - LONG_REQUEST_SECONDS
         for usage in self.running:
-            if usage.bucket is not None and usage.began <= began_before:
+            if usage.bucket is not None and usage.may_cost and usage.began <= began_before:
                 self._count(usage, None)
 
     def _count(self, usage: CallUsage, kind: RequestClass | None) -> None:

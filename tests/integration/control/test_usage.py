@@ -195,6 +195,24 @@ def test_a_restored_region_neither_repeats_nor_lowers_what_it_has_reported(site:
     assert holdings.of_buckets([site.bucket.pk]) == {site.bucket.pk: (1, 1)}
 
 
+def test_a_report_names_the_days_that_a_restore_has_lost(site: Site) -> None:
+    site.store(1, at(1, 6))
+    site.sql("DELETE FROM usage_day; DELETE FROM usage_ledger")
+    site.run_job(at(5))
+    site.run_job(at(7))
+    assert report(UsageQuery(FIRST, date(2026, 3, 3)), at(7)).notes == [
+        "The region us-east-1 has no record of its usage from 2026-03-01 06:00 UTC to 2026-03-05 00:00 UTC."
+    ]
+    assert report(UsageQuery(date(2026, 3, 6), date.max), at(7)).notes == []
+
+
+def test_a_day_is_closed_only_with_its_whole_backlog(site: Site) -> None:
+    counts = json.dumps([{"tenant_id": 1, "bucket_id": 1, "tenant": "a", "bucket": "b", "read_requests": 1}])
+    site.sql("INSERT INTO usage_batch (day, counts) SELECT %s, %s FROM generate_series(1, 4500)", FIRST, counts)
+    site.run_job(at(2, 5))
+    assert by_day("read_requests", at(3)) == {1: 4500}
+
+
 def test_a_clock_that_was_years_ahead_leaves_no_charges(site: Site) -> None:
     site.store(1, at(1, 6))
     site.run_job(at(2000))

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from anvil.client import Client, NotFound
+from anvil.client import Client, NotFound, PermissionDenied
 from dataplane.contracts.usage import COUNTERS
 from tests.integration.node.conftest import Node, StartNode
 from tests.integration.node.test_cut_off_region import Sites, await_return, sites
@@ -95,6 +95,13 @@ def test_every_interface_counts_once_and_storage_has_its_class(module_node: Node
     tally.send(acme, "GET", "photos", "list-type=2")
     for stranger in (globex, replace(acme, access_key="")):
         assert tally.send(stranger, "PUT", "photos/theirs", body=bytes(1000)).status == 403
+        assert stranger.raw("POST", "/photos", body=bytes(1000)).status in (400, 412)  # It is no upload form.
+        tally.add("photos", "failed")
+    assert acme.raw("PUT", "/photos/cold", headers={"if-none-match": "*"}, body=bytes(1000)).status == 412
+    tally.add("photos", "write")
+    with native(globex) as client, pytest.raises(PermissionDenied):
+        client.bucket("photos").put("theirs", bytes(1000))
+    tally.add("photos", "failed")
     with native(acme) as client:
         photos = client.bucket("photos")
         photos.put("native", bytes(3 * MIB))
