@@ -80,7 +80,7 @@ def _tenant_context(request: HttpRequest, tenant: Tenant) -> dict[str, Any]:
         "cards": [
             _stored_card(usage),
             _buckets_card(tenant.buckets.all(), tenant.bucket_limit),
-            _card("Apps", f"{tenant.apps.count():,}", count_label(keys, "credential"), "app"),
+            _card(_in_all_regions("Apps"), f"{tenant.apps.count():,}", count_label(keys, "credential"), "app"),
         ],
         **setup_context(request),
         "setup_is_open": usage is not None and usage["versions"] < SETUP_COLLAPSE_VERSIONS,
@@ -104,6 +104,10 @@ def _backup_status(region: str) -> dict[str, Any]:
 
 def _card(title: str, value: object, note: str, model: str, query: str = "") -> dict[str, Any]:
     return {"title": title, "value": value, "note": note, "url": reverse(f"admin:control_{model}_changelist") + query}
+
+
+def _in_all_regions(title: str) -> str:
+    return f"{title} in all regions" if get_deployment().other_regions else title
 
 
 def _usage_totals(tenant: Tenant | None) -> dict[str, int] | None:
@@ -143,11 +147,11 @@ def _buckets_card(buckets: QuerySet[Bucket], limit: int | None = None) -> dict[s
     note = f"{public:,} public" if public else "all private" if total else "none yet"
     if limit is not None:
         note = f"{note}, {limit:,} allowed"
-    title = "Buckets in all regions" if get_deployment().other_regions else "Buckets"
+    title = _in_all_regions("Buckets")
     return _card(title, f"{total:,}", note, "bucket", "?access=public" if public else "") | {"warns": bool(public)}
 
 
 def _tenants_card() -> dict[str, Any]:
     keys = Credential.objects.filter(enabled=True).count()
     note = f"{count_label(App.objects.count(), 'app')}, {count_label(keys, 'credential')}"
-    return _card("Tenants", f"{Tenant.objects.count():,}", note, "tenant")
+    return _card(_in_all_regions("Tenants"), f"{Tenant.objects.count():,}", note, "tenant")
