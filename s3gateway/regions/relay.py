@@ -149,6 +149,10 @@ class RegionRelay:
         host_bucket = context.bucket_name if context.virtual_host else ""
         routing = Routing(host_bucket, context.for_browser, body is None, context.native_credentials)
         wrapped = self._wrap(request, routing, region, now_seconds)
+        if context.principal is None and b"expect" in request.headers:
+            # An anonymous upload is likely to be refused, which is worth a round trip before its body is sent. After a
+            # refusal, the other side might take the connection's next request for that body.
+            wrapped.headers.update({b"expect": b"100-continue", b"connection": b"close"})
 
         async def attempt(link: RegionLink) -> RemoteResponse:
             head = await link.request(wrapped, None if body is None else body(link))

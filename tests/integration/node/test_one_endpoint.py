@@ -9,6 +9,7 @@ import http.client
 import json
 import os
 import signal
+import socket
 import ssl
 import time
 import urllib.request
@@ -158,6 +159,26 @@ def test_a_header_that_is_not_utf_8_arrives(pair: Pair, bucket: str) -> None:
 def test_a_refused_upload_gets_its_error(pair: Pair, bucket: str) -> None:
     with pytest.raises(ClientError, match="NoSuchUpload"):
         pair.europe.s3.upload_part(Bucket=bucket, Key="k", UploadId="none", PartNumber=1, Body=bytes(8 << 20))
+
+
+def test_an_anonymous_upload_is_refused_before_its_body_is_asked_for(pair: Pair, bucket: str) -> None:
+    address = urlsplit(pair.europe.url)
+    head = f"PUT /{bucket}/new HTTP/1.1\r\nHost: {address.netloc}\r\nContent-Length: 4\r\nExpect: 100-continue\r\n\r\n"
+
+    def statuses() -> list[bytes]:
+        with socket.create_connection((address.hostname, address.port), 60) as client, client.makefile("rb") as reply:
+            client.sendall(head.encode())
+            if (first := reply.readline().split()[1]) != b"100":
+                return [first]
+            reply.readline()
+            client.sendall(b"body")
+            return [first, reply.readline().split()[1]]
+
+    assert statuses() == [b"403"]
+    policy = document(allow("s3:PutObject", resource=f"arn:aws:s3:::{bucket}/*", Principal="*"))
+    pair.europe.s3.put_bucket_policy(Bucket=bucket, Policy=policy)
+    wait_until(lambda: statuses() == [b"100", b"200"], "the policy admits the upload")
+    assert pair.europe.s3.get_object(Bucket=bucket, Key="new")["Body"].read() == b"body"
 
 
 def test_host_names_mean_what_they_mean_at_the_endpoint(pair: Pair, bucket: str) -> None:
