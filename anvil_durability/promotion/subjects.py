@@ -184,6 +184,6 @@ NOT_COMPARED: Final = (
     models.DeletedName, models.DeploymentState, models.EncryptionKeyVersion, models.FormerRegion,
     models.IamPolicyVersion, models.ImportEntry, models.ImportRecord, models.Lease, models.PendingRewrite,
     models.PromotedRow, models.Promotion, models.SecretRotation, models.TenantPurge,
-    models.UnidentifiedRevocation,
+    models.UnidentifiedRevocation, models.DailyUsage, models.UsageLedger,
 )  # fmt: skip
 """The other tables of a copy. They record what has happened, or are merged with their owners or by the nodes."""

@@ -164,7 +164,9 @@ def _line(keys: Sequence[str], row: Sequence[Any]) -> Line:
 
 def _gaps(query: UsageQuery, now: datetime) -> tuple[list[str], list[str]]:
     """Return the messages about the regions that are yet to report, and about usage that is not recorded."""
-    missing, notes, seen = [], [], region_status.last_seen()
+    missing: list[str] = []
+    notes: list[str] = []
+    seen = region_status.last_seen()
     ledgers = list(UsageLedger.objects.exclude(reported_at=None).order_by("started_at"))
     old_nodes = Node.objects.filter(version__startswith=LAST_RELEASE).exclude(state=NodeState.REMOVED)
     outdated = set(old_nodes.values_list("region__name", flat=True))

@@ -40,7 +40,10 @@ _FIELDS = [
 
 
 class UsageFields(serializers.Serializer[Any]):
-    """The usage of a bucket. The values are null if they are unknown, for example for a bucket in another region."""
+    """The usage of a bucket. The values are null if they are unknown.
+
+    In a list, those of another region's bucket are from its last report, and include unfinished uploads.
+    """
 
     stored_bytes = serializers.IntegerField(
         source="usage.bytes", read_only=True, allow_null=True, default=None, help_text="Of all versions."
