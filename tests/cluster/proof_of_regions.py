@@ -22,6 +22,7 @@ from tests.support.cluster.site_timings import (
     WRITES_PER_SECOND,
     Writer,
     await_link,
+    read_seconds,
     replication_delays,
     revocation_delays,
     slowdown_in_cuts,
@@ -141,6 +142,22 @@ def test_a_standby_follows_closely_and_takes_over_quickly(tmp_path: Path, figure
             assert here.raw("PUT", "/steady/cut-off").status == 200
         wait_until(lambda: there.raw("GET", "/steady/cut-off").status == 200, "the first region returns", 300, 1)
         record(figures, {DELAY: percentile_99(delays), SWITCH: writer.longest_pause, FAILOVER: failover})
+
+
+def test_forwarding_costs_one_round_trip_and_little_bandwidth(tmp_path: Path) -> None:
+    with two_regions(tmp_path, (1, 1), ROUND_TRIP_SECONDS) as (home, europe), home.machines[0].host.entered():
+        here, there = home.app(home.machines[0]), europe.app(europe.machines[0])
+        for app, bucket in ((here, "near"), (there, "far")):
+            await_link(app, bucket)
+            assert app.raw("PUT", f"/{bucket}/small", body=b"small").status == 200
+        assert there.raw("PUT", "/far/large", body=bytes(32 << 20)).status == 200
+        wait_until(lambda: here.raw("GET", "/far/small").status == 200, "the first region knows the second")
+        trips = (read_seconds(here, "/far/small") - read_seconds(here, "/near/small")) / ROUND_TRIP_SECONDS
+        rate = read_seconds(there, "/far/large") / read_seconds(here, "/far/large")
+        print(
+            f"A forwarded request took {trips:.2f} more round trips, and a download had {rate:.2f} of the direct rate."
+        )
+        assert (trips <= 1.15, rate >= 0.8) == (True, True)
 
 
 def test_minio_goes_through_the_same_cuts(tmp_path: Path, figures: Figures) -> None:

@@ -18,7 +18,10 @@ import sys
 import tempfile
 import venv
 from collections import Counter
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from textwrap import dedent, wrap
 
@@ -37,6 +40,7 @@ from tests.conformance.s3tests.extras import write_extras
 from tests.conformance.s3tests.issuer import ISSUER, issuer
 from tests.conformance.s3tests.recorder import RECORD_FILE
 from tests.support.node_process import ROOT, RunningNode, running_node
+from tests.support.postgres import test_cluster
 from tests.support.programs.other_stores import OtherStore
 
 VENV = ROOT / ".venv-s3tests"
@@ -130,6 +134,33 @@ def add_tiers(node: RunningNode, remote: RunningNode, configuration: configparse
         "allow_read_through": "true",
         "read_through_restore_days": "1",
     }
+
+
+@contextmanager
+def one_region(folder: Path, stores: int) -> Iterator[tuple[RunningNode, configparser.ConfigParser]]:
+    with running_node(folder / "node", stores=stores, options=OPTIONS) as node:
+        yield node, make_users(node)
+
+
+@contextmanager
+def through_another_region(folder: Path, stores: int) -> Iterator[tuple[RunningNode, configparser.ConfigParser]]:
+    """The suite calls europe, and its tenants are confined to us-east-1, so that every bucket is created there."""
+    server = test_cluster()
+    secrets = {name: os.urandom(32).hex() for name in ("JWT_SECRET", "ANVIL_SECRET_ENCRYPTION_KEY", "CLUSTER_SECRET")}
+    shared = OPTIONS | secrets | {"GLOBAL_DATABASE_URL": server.create("control"), "ENABLE_MDNS": "false"}
+    own, other = (
+        shared | {"REGION": name, "REGIONAL_DATABASE_URL": server.create(name)} for name in ("us-east-1", "europe")
+    )
+    with (
+        running_node(folder / "node", stores=stores, options=own) as started,
+        running_node(folder / "europe", workers=1, options=other) as europe,
+    ):
+        node = replace(started, credentials={"AWS_REGION": "us-east-1"})
+        configuration = make_users(node)
+        for tenant in {tenant for tenant, _ in USERS.values()}:
+            node.manage("tenants_set_regions", "--name", tenant, "--region", node.region)
+        configuration["DEFAULT"]["port"] = str(europe.port)
+        yield node, configuration
 
 
 class Suite:
@@ -253,7 +284,9 @@ def main() -> int:
     parser.add_argument("--select", default="", help="only cases that match (pytest's -k)")
     parser.add_argument("--output", type=Path, default=ROOT / "docs" / "reference" / "s3-tests.md")
     parser.add_argument("--stores", type=int, default=1)
+    parser.add_argument("--through-region", action="store_true", help="run core S3 through another region's endpoint")
     options = parser.parse_args()
+    deployment = through_another_region if options.through_region else one_region
     checkout = options.checkout.resolve()
     if not (checkout / "s3tests" / "functional" / "test_s3.py").exists():
         parser.error(f"{checkout} is not a checkout of ceph/s3-tests")
@@ -265,14 +298,15 @@ def main() -> int:
         folder = Path(made)
         with (
             issuer() as vouched,
-            running_node(folder / "node", stores=options.stores, options=OPTIONS) as node,
+            deployment(folder, options.stores) as (node, configuration),
             running_node(folder / "remote", workers=1) as remote,
         ):
-            configuration = make_users(node)
             configuration["webidentity"] = vouched
             add_tiers(node, remote, configuration, folder)
             suite = Suite(python, checkout, folder, configuration)
             collected = suite.collect(options.select)
+            if options.through_region:
+                collected = {area: node_ids for area, node_ids in collected.items() if area not in BEYOND}
             for area, node_ids in collected.items():
                 print(f"{area}: {len(node_ids)} cases", flush=True)
                 suite.run(area, node_ids)
@@ -280,8 +314,10 @@ def main() -> int:
     if not cases:
         print("No case ran.", file=sys.stderr)
         return 1
-    options.output.write_text(document(cases, described.stdout.strip() or "?", options.select), encoding="utf-8")
-    print(f"{dict(Counter(case.outcome for case in cases))}: see {options.output}")
+    print(dict(Counter(case.outcome for case in cases)))
+    if not options.through_region:
+        options.output.write_text(document(cases, described.stdout.strip() or "?", options.select), encoding="utf-8")
+        print(f"See {options.output}")
     found = problems(cases, [node_id for node_ids in collected.values() for node_id in node_ids])
     for problem in found:
         print(problem, file=sys.stderr)

@@ -8,13 +8,13 @@ import threading
 import time
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager
 from itertools import count, pairwise
 
 from tests.support.identities import allow
 from tests.support.minio_admin import add_user, admin
 from tests.support.node_process import READY_SECONDS
-from tests.support.s3_node import App
+from tests.support.s3_node import App, signed_headers
 from tests.support.waiting import PATIENCE_SECONDS, wait_until
 
 _CUT_SECONDS = (20.0, 3.0, 8.0)
@@ -131,3 +131,16 @@ def replication_delays(app: App, bucket: str, arrived: Callable[[], Collection[s
             time.sleep(_POLL_SECONDS)
         writing.result()
     return [max(0.0, seen[key] - at) for key, at in acknowledged.items()]
+
+
+def read_seconds(app: App, path: str) -> float:
+    """Return the median time of downloads on one connection, after one that has opened it."""
+    took = []
+    with closing(http.client.HTTPSConnection(app.url.rpartition("//")[2], context=app.tls, timeout=300)) as connection:
+        for _ in range(8):
+            began = time.monotonic()
+            connection.request("GET", path, headers=signed_headers(app, "GET", path, {}, headers={}))
+            response = connection.getresponse()
+            assert (response.status, bool(response.read())) == (200, True)
+            took.append(time.monotonic() - began)
+    return statistics.median(took[1:])
