@@ -111,6 +111,11 @@ class TenantPurge(models.Model):
     def __str__(self) -> str:
         return f"the purge of the tenant {self.tenant_id}"
 
+    @property
+    def is_blocked(self) -> bool:
+        """Whether a region has found an obstacle since the deletion began, such as a lock that a restore brought."""
+        return any(report.get("is_blocked") for report in self.reports.values())
+
 
 class DeletedName(models.Model):
     """The name of a deleted tenant, app, role or bucket, for as long as stored rules may still refer to it."""

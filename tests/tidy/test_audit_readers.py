@@ -14,6 +14,7 @@ READERS = {
     "control/api/v1/audit.py": {"*"},
     "control/management/commands/audit_list.py": {"*"},
     "control/services/audit.py": {"occasion"},
+    "control/services/accounts/purge_stops.py": {"describe"},
     "control/services/tenancy/purge.py": {"completed"},
     "control/services/user_access.py": {"sts_sessions", "_revoked_at", "_actions_of"},
     # This keeps the entries of sign-ins free of duplicates, and limits their number.

@@ -14,6 +14,7 @@ from psycopg import sql
 
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.rows.tables import SCHEDULE, TOPOLOGY_TABLES, load
+from control.services.accounts import purge_stops
 from dataplane.metadata.database.tables import JOURNAL, PACK_STATE, STANDBY_PAIR, TASK, TEXT_INDEX, TIER, VECTOR_INDEX
 from dataplane.metadata.journal.restored_journal import REQUEST_RECOUNT
 from dataplane.metadata.standby.pair_rows import BYPASS_TRIGGERS
@@ -60,6 +61,7 @@ _RECENT_TABLES: Final = (
     "control_promotion",
     "control_promotedrow",
     "control_bucketstandby",
+    "control_tenantpurge",
 )
 """The tables that backups of older versions lack."""
 _PAUSE: Final = (
@@ -75,6 +77,8 @@ _PAUSE: Final = (
 def load_regional(connection: Connection, _region: str, dumps: TableDumps) -> None:
     # Packing starts again and finds the unpacked versions gradually. Staging them all at once would slow clients.
     connection.execute(f"DELETE FROM {PACK_STATE}")
+    # A running purge has not seen the loaded rows, and its closure would refuse the locked ones. It starts again.
+    connection.execute("DELETE FROM closed_tenant WHERE ended IS NULL")
     connection.execute(BYPASS_TRIGGERS)
     replace_rows(connection, dumps)
     for change in _RESET_DERIVED_STATE:
@@ -120,6 +124,7 @@ def load_global(connection: Connection, region: str, dumps: TableDumps) -> None:
         connection.execute(f"UPDATE {table} SET region_id = %s WHERE region_id = %s", [after[0], before[0]])
     for change in _PAUSE:
         connection.execute(change)
+    purge_stops.stop_restored(connection)
 
 
 def replace_rows(connection: Connection, dumps: TableDumps) -> None:

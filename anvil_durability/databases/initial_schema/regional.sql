@@ -1170,6 +1170,7 @@ CREATE TABLE public.closed_key (
 );
 CREATE TABLE public.closed_tenant (
     tenant_id bigint NOT NULL,
+    is_deleting boolean DEFAULT false NOT NULL,
     emptied_up_to bigint DEFAULT 0 NOT NULL,
     ended timestamp with time zone
 );
@@ -2242,7 +2243,8 @@ CREATE CONSTRAINT TRIGGER class_insert AFTER INSERT ON public.object_version DEF
 CREATE CONSTRAINT TRIGGER class_update AFTER UPDATE OF id, blob_id, pack_id, storage_class, restored_until ON public.object_version DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN ((COALESCE(new.storage_class, old.storage_class) IS NOT NULL)) EXECUTE FUNCTION public.class_track();
 CREATE TRIGGER closed_key AFTER INSERT OR UPDATE OF seal ON public.object_version FOR EACH ROW WHEN (((new.seal ->> 'holder'::text) IS NOT NULL)) EXECUTE FUNCTION public.refuse_closed_key();
 CREATE TRIGGER closed_key AFTER INSERT ON public.upload FOR EACH ROW WHEN (((new.seal ->> 'holder'::text) IS NOT NULL)) EXECUTE FUNCTION public.refuse_closed_key();
-CREATE TRIGGER closed_tenant AFTER INSERT OR UPDATE OF legal_hold, retain_until ON public.object_version FOR EACH ROW WHEN ((new.legal_hold OR (new.retain_until IS NOT NULL))) EXECUTE FUNCTION public.refuse_closed_tenant();
+CREATE TRIGGER closed_tenant_insert AFTER INSERT ON public.object_version FOR EACH ROW WHEN ((new.legal_hold OR (new.retain_until IS NOT NULL))) EXECUTE FUNCTION public.refuse_closed_tenant();
+CREATE TRIGGER closed_tenant_update AFTER UPDATE OF legal_hold, retain_until ON public.object_version FOR EACH ROW WHEN (((new.legal_hold AND (old.legal_hold IS NOT TRUE)) OR (new.retain_until > COALESCE(old.retain_until, '-infinity'::timestamp with time zone)))) EXECUTE FUNCTION public.refuse_closed_tenant();
 CREATE TRIGGER pack_delete AFTER DELETE ON public.object_version FOR EACH ROW WHEN ((old.size > 1024)) EXECUTE FUNCTION public.pack_track_version();
 CREATE TRIGGER pack_insert AFTER INSERT ON public.object_version FOR EACH ROW WHEN ((new.size > 1024)) EXECUTE FUNCTION public.pack_track_version();
 CREATE TRIGGER pack_update AFTER UPDATE OF id, body, blob_id, pack_id ON public.object_version FOR EACH ROW WHEN (((old.size > 1024) OR (new.size > 1024))) EXECUTE FUNCTION public.pack_track_version();

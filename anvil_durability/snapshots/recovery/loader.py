@@ -19,6 +19,7 @@ from anvil_durability.backup.targets.packed_files import read_table_dump
 from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog
 from anvil_durability.snapshots.descriptor import SnapshotContents
 from anvil_durability.snapshots.reader import ShardFiles, SnapshotSource
+from control.services.accounts import purge_stops
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.key_usage import NAME as KEY_USES
 from dataplane.jobs.scans.orphans import held_state
@@ -47,6 +48,7 @@ def load_global_tables(
 ) -> None:
     replace_rows(connection, _table_dumps(files, contents, "global", envelope))
     _skip_sequence_values(connection, contents, "global")
+    purge_stops.stop_restored(connection)
 
 
 def load_regional_tables(

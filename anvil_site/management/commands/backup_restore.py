@@ -158,6 +158,7 @@ class Command(BackupCommand):
         from anvil_site.node.cluster.member_stores import guest_cluster
         from anvil_site.node.drives.store_states import POLL_INTERVAL_SECONDS
         from anvil_site.node.features.storage.backups import restore_destination
+        from control.services.accounts import purge_stops
 
         region_only = given["region_only"] or bool(guest_cluster())  # A guest's global database is another region's.
         request = BackupRestoreRequest(self.origin(given), region_only, given["without_pgvector"])
@@ -194,7 +195,7 @@ class Command(BackupCommand):
                 "Clients use the access keys of the backup; those in credentials.env of this node are gone. "
                 "Replace them in that file, in aliases and in your shell with a key of the original cluster."
             )
-        for line in resume_instructions(paused, options):
+        for line in (*resume_instructions(paused, options), *purge_stops.describe()):
             self.stderr.write(printable(line))
         missing = _describe_missing(options, target, manifest, region_only=request.region_only)
         for line in missing:

@@ -99,6 +99,7 @@ class Command(ControlCommand):
     def _recover(self, options: Options, stores: Sequence[StorePath], given: dict[str, Any]) -> None:
         from anvil_durability.snapshots.recovery.procedure import PendingNodes, RecoveryRequest
         from anvil_site.node.recovery_session import open_recovery
+        from control.services.accounts import purge_stops
         from control.services.accounts.encryption_keys import find_vault_problems
 
         request = RecoveryRequest(
@@ -122,7 +123,7 @@ class Command(ControlCommand):
             )
         self.show(_summary(outcome) | ({"objects": unreadable} if given["format"] == "json" else {}))
         problems = list(find_vault_problems(options.vault))
-        for sentence in (*problems, *outcome.mismatches, *_conclusion(outcome)):
+        for sentence in (*problems, *outcome.mismatches, *purge_stops.describe(), *_conclusion(outcome)):
             self.stderr.write(printable(sentence))
         if problems or not outcome.is_complete:
             sys.exit(INCOMPLETE)

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
-from django.db import IntegrityError, transaction
+from django.db import IntegrityError, connection, transaction
 from django.db.models import Q
 
 from control.deployment import get_deployment_or_none
@@ -16,7 +16,7 @@ from control.models import DeploymentState, DisabledBy, Region, Tenant, TenantPu
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.naming import validate_name
 from control.services import audit
-from control.services.accounts import limits, webhooks
+from control.services.accounts import limits, purge_stops, webhooks
 from control.services.accounts.limits import LimitChanges
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
@@ -93,8 +93,7 @@ def update(
         row = lock(tenant)
         before = audit.snapshot(row, *_AUDITED)
         if enabled and not row.enabled:
-            row.refuse_if_purged()
-            TenantPurge.objects.filter(tenant_id=row.pk).delete()  # It has deleted nothing yet.
+            _stop_purge(row, origin)
         if enabled is not None and enabled != row.enabled:
             row.enabled, row.disabled_by = enabled, DisabledBy.ADMINISTRATOR
         if bucket_limit is not None:
@@ -107,6 +106,17 @@ def update(
             audit.record(origin, "tenant.update", row.name, tenant=row.name, before=before, after=after)
             publish_invalidation(InvalidationKind.TENANT, row.pk)
     return row
+
+
+def _stop_purge(row: Tenant, origin: AuditOrigin) -> None:
+    """Stop a purge that has deleted nothing yet, or that is blocked. Only an enabled tenant can remove a legal hold."""
+    orders = list(TenantPurge.objects.filter(tenant_id=row.pk))
+    if not any(order.is_blocked for order in orders):
+        row.refuse_if_purged()
+    if orders:
+        with connection.cursor() as cursor:
+            purge_stops.stop(cursor, row.pk, origin)
+        publish_invalidation(InvalidationKind.EVERYTHING, row.name)
 
 
 def set_quota(tenant: Tenant, changes: LimitChanges, *, origin: AuditOrigin) -> Tenant:

@@ -2,8 +2,9 @@
 
 A `TenantPurge` row carries the order and the regions' reports. In a *survey*, the regions only count. In a *check*,
 they also close the tenant's buckets to new object locks, so that what they find stays true. Both lapse without their
-command. Once every region has found no obstacle, the command sets the phase *deleting*, and there is no way back:
-the regions finish by themselves, and `purge_completion` then deletes the global rows.
+command. Once every region has found no obstacle, the command sets the phase *deleting*: the regions finish by
+themselves, and `purge_completion` then deletes the global rows. Only a restore of the global database stops that, or
+the operator if a region is blocked. See `accounts.purge_stops`.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from control.models import (
     TenantPurge,
 )
 from control.services import audit
-from control.services.accounts import tenants
+from control.services.accounts import purge_stops, tenants
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from control.services.topology import former_regions, regions
@@ -99,9 +100,14 @@ def run(tenant: Tenant, *, origin: AuditOrigin, progress: Progress) -> AuditEntr
             _begin_deleting(tenant, purge, origin)
     for current in _watch(purge, progress, "The purge is not finished, and goes on in the background."):
         if found := obstacles(current):
+            if current.is_blocked:
+                found.append(
+                    "To stop the purge and get at what is left, such as to remove a hold, run "
+                    f"`anvil admin tenants enable --name {tenant.name}`."
+                )
             raise Conflict(" ".join(["The purge is not finished, and goes on in the background.", *found]))
     if (entry := completed(tenant.name)) is None:
-        raise Conflict(f"The global database has lost the purge of {tenant.name!r}. Run the command again.")
+        raise Conflict(f"The purge of {tenant.name!r} is not finished, because a restore or enabling has stopped it.")
     return entry
 
 
@@ -207,5 +213,5 @@ def _begin_deleting(tenant: Tenant, checked: TenantPurge, origin: AuditOrigin) -
         row.buckets.update(state=BucketPhase.DELETING)  # A start would give a ready bucket its state back.
         OutboxEntry.objects.filter(bucket__tenant=row).delete()
         BucketStandby.objects.filter(bucket__tenant=row).delete()
-        audit.record(origin, "tenant.begin_purge", row.name, tenant=row.name, before=purge.accounts)
+        audit.record(origin, purge_stops.BEGIN_ACTION, row.name, tenant=row.name, before=purge.accounts)
         publish_invalidation(InvalidationKind.EVERYTHING, row.name)

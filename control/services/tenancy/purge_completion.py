@@ -7,7 +7,7 @@ from typing import Final
 from django.db import transaction
 from django.utils import timezone
 
-from control.models import AppliedFile, DeletedName, PendingRewrite, Region, Relation, Tenant, TenantPurge
+from control.models import AdminUser, AppliedFile, DeletedName, PendingRewrite, Region, Relation, Tenant, TenantPurge
 from control.services import audit
 from control.services.accounts import admin_users, apps, tenants
 from control.services.buckets import bucket_phases
@@ -32,6 +32,8 @@ def advance(seen: TenantPurge) -> bool:
             for bucket in buckets:
                 bucket_phases.forget(bucket, origin=origin)
         elif user := tenant.admins.first():
+            # A former member of another tenant still has an app there, which would be deleted with the user.
+            AdminUser.objects.filter(pk=user.pk).exclude(app__tenant=tenant).update(app=None)
             admin_users.delete(user, origin=origin)
         elif app := tenant.apps.first():
             apps.delete(app, origin=origin)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from control.models import BackupFolder, FormerRegion, Region
 from control.naming import first_names
@@ -24,6 +24,9 @@ class Lifetimes(NamedTuple):
 
 type Trace = tuple[str, datetime | None, str]
 """A place, the time until which it keeps traces if there is one, and what it keeps."""
+
+_DELAYS: Final = "A running backup, a failing snapshot, queued deletions or a node or drive that is down delays this."
+"""What can keep contents beyond the time that the settings give. It can begin after the entry has been written."""
 
 _KEPT: tuple[Trace, ...] = (
     ("usage records", None, "Names and daily totals are kept."),
@@ -68,13 +71,14 @@ def _in_region(own: Lifetimes, now: datetime) -> Iterator[Trace]:
     if own.snapshot_seconds is None:
         yield "snapshots", None, "Metadata and small objects. Snapshots are switched off, so the last ones stay."
     elif own.snapshot_seconds:
-        yield "snapshots", after(own.snapshot_seconds), "Metadata and small objects."
-    yield "drives", after(own.shard_seconds), "Contents of objects and unfinished uploads."
-    yield "packs", after(own.pack_seconds), "Contents of small objects."
+        delays = "A failing snapshot or a node or drive that is down delays this."
+        yield "snapshots", after(own.snapshot_seconds), f"Metadata and small objects. {delays}"
+    yield "drives", after(own.shard_seconds), f"Contents of objects and unfinished uploads. {_DELAYS}"
+    yield "packs", after(own.pack_seconds), f"Contents of small objects. {_DELAYS}"
     if own.tier_seconds is None:
         yield "tiers", None, "Contents of objects, until the paused or failing tiers work again."
     elif own.tier_seconds:
-        yield "tiers", after(own.tier_seconds), "Contents of objects."
+        yield "tiers", after(own.tier_seconds), f"Contents of objects. {_DELAYS} So does a paused or failing tier."
 
 
 def _in_backups(region: Region, now: datetime) -> Iterator[Trace]:

@@ -7,15 +7,16 @@ from collections.abc import Callable, Collection, Iterator
 from datetime import UTC
 from typing import Any, Final
 
-from django.db import transaction
+from django.db import connection, transaction
 from django.db.models import Q
 from django.db.models.functions import Now
 
 from control.deployment import get_deployment
 from control.models import Bucket, PurgePhase, Region, Tenant, TenantPurge
 from control.naming import first_names
-from control.services.accounts import tenants
+from control.services.accounts import purge_stops, tenants
 from control.services.buckets import regional_states, unclaimed_buckets
+from control.services.origin import NODE_ACTOR_PREFIX, AuditOrigin
 from control.services.tenancy import purge, purge_completion
 from control.services.tenancy.purge_traces import Lifetimes
 from dataplane.errors import Conflict, OperationAborted
@@ -43,7 +44,7 @@ def advance(region_name: str, lifetimes: Callable[[], Lifetimes]) -> bool:
         except Exception as error:
             _report(row, region, is_done=row.phase != PurgePhase.DELETING, obstacles=[f"The work has failed: {error}"])
             raise
-    return _end_closures() or has_more
+    return _end_closures(region_name) or has_more
 
 
 def show_life(region_name: str) -> None:
@@ -62,9 +63,15 @@ def _take_turn(row: TenantPurge, region: Region, lifetimes: Callable[[], Lifetim
         if not report.get("is_done"):
             _answer(row, tenant, region)
         return False
+    if tenant.enabled:  # A promoted copy of the global database can have an order that was stopped later.
+        with connection.cursor() as cursor:
+            purge_stops.stop(
+                cursor, tenant.pk, AuditOrigin(f"{NODE_ACTOR_PREFIX}{region.name}", "The tenant is enabled.")
+            )
+        return False
     states = _label_states(tenant, region)
-    is_closed = ClosedTenantRow.objects.filter(pk=tenant.pk, ended=None).exists()
-    if not (report.get("is_counted") and is_closed and all(state.deleted for state in states.values())):
+    has_begun = ClosedTenantRow.objects.filter(pk=tenant.pk, is_deleting=True).exists()
+    if not (report.get("is_counted") and has_begun and all(state.deleted for state in states.values())):
         return _retire(row, tenant, region, states)
     if report.get("is_done"):
         deadline = time.monotonic() + _TURN_SECONDS
@@ -114,14 +121,15 @@ def _retire(row: TenantPurge, tenant: Tenant, region: Region, states: dict[int, 
     live = {pk: state for pk, state in states.items() if not state.deleted}
     tenant_locks.close(tenant.pk, live)
     if found := _obstacles(tenant, region, live):
-        _report(row, region, is_done=False, obstacles=found)
+        _report(row, region, is_done=False, is_blocked=True, obstacles=found)
         return False
+    ClosedTenantRow.objects.filter(pk=tenant.pk).update(is_deleting=True)
     for bucket_id in live:
         tenant_contents.retire(bucket_id)
     counts = dict(row.reports.get(str(region.pk), {}).get("counts", {}))
     for name, number in tenant_contents.count(tenant.pk, states).items():
         counts[name] = max(counts.get(name, 0), number)  # Other jobs, or an earlier attempt, may have begun.
-    _report(row, region, is_done=False, is_counted=True, counts=counts, obstacles=[])
+    _report(row, region, is_done=False, is_blocked=False, is_counted=True, counts=counts, obstacles=[])
     return True
 
 
@@ -138,11 +146,13 @@ def _empty(tenant_id: int, bucket_ids: Collection[int]) -> bool:
     return True
 
 
-def _end_closures() -> bool:
+def _end_closures(region_name: str) -> bool:
     """Open the tenants whose purge was withdrawn, and forget those that are gone. Return whether work is left."""
     ordered = TenantPurge.objects.exclude(phase=PurgePhase.SURVEY).values_list("tenant_id", flat=True)
     for closure in ClosedTenantRow.objects.filter(ended=None).exclude(pk__in=list(ordered)):
-        if Tenant.objects.filter(pk=closure.pk).exists():
+        # After a mere check, a missing tenant was lost by a restore, and its data stays unclaimed.
+        if not closure.is_deleting or Tenant.objects.filter(pk=closure.pk).exists():
+            regional_states.reconcile(region_name)  # A stopped purge has left retired buckets.
             closure.delete()
             continue
         # A region that was given up in the middle of its part, and has come back, still has to finish.
@@ -151,7 +161,7 @@ def _end_closures() -> bool:
             return True
         tenant_contents.delete_rest(closure.pk, retired, ())
         tenant_contents.forget(closure.pk, retired)
-        ClosedTenantRow.objects.filter(pk=closure.pk).update(ended=Now())
+        ClosedTenantRow.objects.filter(pk=closure.pk).update(is_deleting=False, ended=Now())
     return False
 
 

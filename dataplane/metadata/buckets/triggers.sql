@@ -17,7 +17,7 @@ CREATE TRIGGER closed_key AFTER INSERT OR UPDATE OF seal ON object_version
 CREATE TRIGGER closed_key AFTER INSERT ON upload
     FOR EACH ROW WHEN (NEW.seal ->> 'holder' IS NOT NULL) EXECUTE FUNCTION refuse_closed_key();
 
--- Refuses an object lock in a bucket whose tenant is being purged. See purge/tenant_locks.py.
+-- Refuses a new or longer object lock in a bucket whose tenant is being purged. See purge/tenant_locks.py.
 CREATE FUNCTION refuse_closed_tenant() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
     owner_id bigint;
@@ -29,5 +29,10 @@ BEGIN
     RETURN NULL;
 END $$ SET search_path FROM CURRENT;
 
-CREATE TRIGGER closed_tenant AFTER INSERT OR UPDATE OF legal_hold, retain_until ON object_version
+CREATE TRIGGER closed_tenant_insert AFTER INSERT ON object_version
     FOR EACH ROW WHEN (NEW.legal_hold OR NEW.retain_until IS NOT NULL) EXECUTE FUNCTION refuse_closed_tenant();
+
+CREATE TRIGGER closed_tenant_update AFTER UPDATE OF legal_hold, retain_until ON object_version
+    FOR EACH ROW WHEN (
+        (NEW.legal_hold AND OLD.legal_hold IS NOT TRUE) OR NEW.retain_until > coalesce(OLD.retain_until, '-infinity')
+    ) EXECUTE FUNCTION refuse_closed_tenant();

@@ -14,9 +14,15 @@ BEGIN
     RETURN NULL;
 END $$ SET search_path FROM CURRENT
 """
-ON_VERSIONS = """
-CREATE TRIGGER closed_tenant AFTER INSERT OR UPDATE OF legal_hold, retain_until ON object_version
+ON_INSERT = """
+CREATE TRIGGER closed_tenant_insert AFTER INSERT ON object_version
     FOR EACH ROW WHEN (NEW.legal_hold OR NEW.retain_until IS NOT NULL) EXECUTE FUNCTION refuse_closed_tenant()
+"""
+ON_UPDATE = """
+CREATE TRIGGER closed_tenant_update AFTER UPDATE OF legal_hold, retain_until ON object_version
+    FOR EACH ROW WHEN (
+        (NEW.legal_hold AND OLD.legal_hold IS NOT TRUE) OR NEW.retain_until > coalesce(OLD.retain_until, '-infinity')
+    ) EXECUTE FUNCTION refuse_closed_tenant()
 """
 
 
@@ -30,10 +36,11 @@ class Migration(migrations.Migration):
             name="ClosedTenantRow",
             fields=[
                 ("tenant_id", models.BigIntegerField(primary_key=True, serialize=False)),
+                ("is_deleting", models.BooleanField(db_default=False)),
                 ("emptied_up_to", models.BigIntegerField(db_default=0)),
                 ("ended", models.DateTimeField(null=True)),
             ],
             options={"db_table": "closed_tenant"},
         ),
-        migrations.RunSQL([REFUSE, ON_VERSIONS], "DROP FUNCTION refuse_closed_tenant CASCADE"),
+        migrations.RunSQL([REFUSE, ON_INSERT, ON_UPDATE], "DROP FUNCTION refuse_closed_tenant CASCADE"),
     ]

@@ -38,6 +38,8 @@ class ClosedTenantRow(models.Model):
     """A tenant that is being purged, and gets no new object locks. See `dataplane.metadata.purge.tenant_locks`."""
 
     tenant_id = models.BigIntegerField(primary_key=True)
+    is_deleting = models.BooleanField(db_default=False)
+    """Whether this region has begun to delete, and has yet to finish. A check closes the tenant too."""
     emptied_up_to = models.BigIntegerField(db_default=0)
     """The ID up to which the tenant's buckets have been emptied."""
     ended = models.DateTimeField(null=True)

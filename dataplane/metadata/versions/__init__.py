@@ -10,7 +10,8 @@ Triggers on `object_version` do what no writer may forget. Each is in the `trigg
   record the bytes of each class in `class_change`.
 - `transition_insert` and `transition_update` (metadata/tiers) queue a ReportMove task if the class is that of a tier.
 - `closed_key` (metadata/buckets) refuses a version under a named key that is being deleted.
-- `closed_tenant` (metadata/buckets) refuses an object lock in a bucket whose tenant is being purged.
+- `closed_tenant_insert` and `closed_tenant_update` (metadata/buckets) refuse a new or longer object lock in a bucket
+  whose tenant is being purged.
 - `standby` (metadata/standby/functions.sql) exists once the region has had a standby. It queues each change of a bucket
   that has one, and refuses it unless the region serves that bucket.
 - `warehouse_update` and `warehouse_delete` (tables) fire when a version gives up its blobs in a bucket with Iceberg

@@ -13,21 +13,35 @@ from uuid import uuid4
 
 import pytest
 from django.core.management import CommandError, call_command
-from django.db import OperationalError
+from django.db import OperationalError, connections, transaction
 
+from anvil_durability.backup.rows.replace_rows import load_global, load_regional
+from anvil_durability.backup.rows.tables import columns_of, dump_table
 from control import deployment
 from control.deployment import Deployment, RegionalServices
-from control.models import BackupSchedule, Bucket, Cell, Node, PurgePhase, Region, Tenant, TenantPurge
-from control.services.accounts import tenants
-from control.services.buckets import buckets, regional_states
+from control.models import (
+    App,
+    BackupSchedule,
+    Bucket,
+    BucketPhase,
+    Cell,
+    Node,
+    PurgePhase,
+    Region,
+    Role,
+    Tenant,
+    TenantPurge,
+)
+from control.services.accounts import admin_users, purge_stops, tenants
+from control.services.buckets import buckets, regional_states, unclaimed_buckets
 from control.services.origin import AuditOrigin
 from control.services.tenancy import purge, regional_purge
 from control.services.tenancy.purge_traces import Lifetimes
 from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
-from dataplane.errors import Conflict
+from dataplane.errors import Conflict, InUse
 from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
-from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
+from dataplane.metadata.models import BucketStateRow, ClosedTenantRow, ObjectVersionRow, VectorBucketRow
 from tests.integration.control.conftest import REGION
 
 ORIGIN = AuditOrigin("user:ann")
@@ -90,6 +104,19 @@ def is_deleting() -> bool:
     return TenantPurge.objects.filter(phase=PurgePhase.DELETING).exists()
 
 
+def interrupt_once(steward: Steward, condition: Callable[[], bool]) -> None:
+    """Confirm the purge, and end the command after the first turn that meets the condition."""
+
+    def interrupt() -> None:
+        if condition():
+            raise KeyboardInterrupt
+
+    steward.after_turn = interrupt
+    with pytest.raises(KeyboardInterrupt):
+        confirm()
+    steward.after_turn = lambda: None
+
+
 def test_only_a_disabled_tenant_is_purged_and_only_with_both_flags(tenant: Tenant, bucket: Bucket) -> None:
     for flags, message in ((["--yes"], "--yes confirms --purge"), (["--purge"], "Nothing was deleted.*add --yes")):
         with pytest.raises(CommandError, match=message):
@@ -147,18 +174,11 @@ def test_enabling_the_tenant_during_the_check_ends_the_purge(tenant: Tenant, buc
 def test_an_interrupted_purge_cannot_be_undone_and_survives_a_restart(
     tenant: Tenant, bucket: Bucket, steward: Steward
 ) -> None:
-    def interrupt() -> None:
-        if is_deleting():
-            raise KeyboardInterrupt
-
-    steward.after_turn = interrupt
-    with pytest.raises(KeyboardInterrupt):
-        confirm()
+    interrupt_once(steward, is_deleting)
     with pytest.raises(Conflict, match="being purged"):
         tenants.update(tenant, enabled=True, origin=ORIGIN)
     regional_states.reconcile(REGION)
     assert BucketStateRow.objects.get().deleted
-    steward.after_turn = lambda: None
     first = confirm()
     assert first["deleted"]["regions"][REGION].items() >= {("buckets", 1), ("versions", 1)}
     assert confirm() == first
@@ -212,3 +232,90 @@ def test_the_traces_follow_the_backup_schedules(region: Region) -> None:
     until = {each["place"]: each["until"] for each in confirm()["traces"]}
     assert timedelta(days=30) < datetime.fromisoformat(until["backups in /daily"]) - datetime.now(UTC) < timedelta(32)
     assert until["backups in /paused"] is until["snapshots"] is None
+
+
+def test_the_dates_of_contents_name_what_delays_them(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(globals(), "LIFETIMES", LIFETIMES._replace(tier_seconds=60))
+    keeps = {each["place"]: each["keeps"] for each in confirm()["traces"]}
+    for place in ("drives", "packs", "tiers"):
+        assert all(delay in keeps[place] for delay in ("running backup", "queued deletions", "is down"))
+
+
+def test_an_app_that_a_user_has_retained_in_another_tenant_stays(tenant: Tenant) -> None:
+    beta = tenants.create("beta", origin=ORIGIN)
+    moved, _ = (
+        admin_users.create(name, password="a long password", role=Role.MEMBER, tenant=owner, origin=ORIGIN)
+        for name, owner in (("moved", beta), ("own", tenant))
+    )
+    admin_users.update(moved, role=Role.TENANT_ADMIN, tenant=tenant, origin=ORIGIN)
+    with pytest.raises(InUse):
+        tenants.delete(tenant, origin=ORIGIN)
+    assert confirm()["deleted"]["accounts"].items() >= {("console_users", 2), ("apps", 1)}
+    assert list(App.objects.values_list("tenant__name", "name")) == [("beta", "moved")]
+
+
+@pytest.mark.parametrize("is_kept", [True, False])
+def test_a_restored_order_waits_for_the_operator(
+    tenant: Tenant, bucket: Bucket, steward: Steward, is_kept: bool
+) -> None:
+    interrupt_once(steward, is_deleting)
+    with transaction.atomic():
+        database, table = connections["default"].connection, TenantPurge._meta.db_table
+        columns = columns_of(database, table)
+        saved = [bytes(line) for line in dump_table(database, table, columns)]
+        load_global(database, REGION, [(table, columns, iter(saved))])
+    for _ in range(5):
+        steward.turn()
+    [message] = purge_stops.describe()
+    assert "--name acme --purge --yes" in message
+    assert ObjectVersionRow.objects.count() == 1
+    if is_kept:
+        tenants.update(tenant, enabled=True, origin=ORIGIN)
+        assert (Bucket.objects.get().state, BucketStateRow.objects.get().deleted) == (BucketPhase.READY, False)
+        put(bucket, "held", legal_hold=True)
+    else:
+        assert confirm()["deleted"]["regions"][REGION]["versions"] == 1
+        assert not ObjectVersionRow.objects.exists()
+    assert purge_stops.describe() == []
+
+
+def test_an_order_for_an_enabled_tenant_is_stopped(bucket: Bucket, steward: Steward) -> None:
+    interrupt_once(steward, is_deleting)
+    Tenant.objects.update(enabled=True)
+    for _ in range(5):
+        steward.turn()
+    assert (ObjectVersionRow.objects.count(), BucketStateRow.objects.get().deleted) == (1, False)
+
+
+@pytest.mark.parametrize("has_begun", [False, True])
+def test_only_a_begun_deletion_takes_the_vectors_of_a_lost_tenant(
+    tenant: Tenant, steward: Steward, has_begun: bool
+) -> None:
+    VectorBucketRow.objects.create(tenant_id=tenant.pk, name="vectors")
+    interrupt_once(steward, is_deleting if has_begun else ClosedTenantRow.objects.exists)
+    TenantPurge.objects.all().delete()
+    Tenant.objects.all().delete()
+    steward.turn()
+    assert [each.name for each in unclaimed_buckets.find(REGION)] == ([] if has_begun else ["vectors"])
+    assert not ClosedTenantRow.objects.filter(ended=None).exists()
+
+
+def test_a_hold_that_a_restore_brings_back_can_be_removed(tenant: Tenant, bucket: Bucket, steward: Steward) -> None:
+    interrupt_once(steward, is_deleting)
+    with transaction.atomic("regional"):
+        load_regional(connections["regional"].connection, REGION, [])
+        BucketStateRow.objects.update(deleted=False)
+        put(bucket, "held", legal_hold=True, lock_mode="GOVERNANCE", retain_until=datetime(2020, 1, 1, tzinfo=UTC))
+    with pytest.raises(CommandError, match=r"legal hold.*tenants enable --name acme"):
+        confirm()
+    held = ObjectVersionRow.objects.filter(key="held")
+    with pytest.raises(OperationalError, match="being purged"):
+        held.update(retain_until=datetime(2099, 1, 1, tzinfo=UTC))
+
+    tenants.update(tenant, enabled=True, origin=ORIGIN)
+    held.update(legal_hold=False)  # The region has not opened the tenant yet.
+    steward.turn()
+    assert (Bucket.objects.get().state, ObjectVersionRow.objects.count()) == (BucketPhase.READY, 2)
+    tenants.update(tenant, enabled=False, origin=ORIGIN)
+    confirm()
+    assert not ObjectVersionRow.objects.exists()

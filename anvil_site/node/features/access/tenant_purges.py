@@ -77,7 +77,7 @@ def _catalog() -> SnapshotCatalog:
 
 
 def _lifetimes(options: Options) -> Lifetimes:
-    """Return upper bounds, which include the time until each job next looks."""
+    """Return upper bounds, which include the time until each job next looks. The entry names what can delay one."""
     catalog, grace = _catalog(), options.delete_grace_seconds
     snapshots = held = 0.0
     if interval := options.metadata_snapshot_interval_seconds:
