@@ -1,4 +1,4 @@
-"""Finds the buckets that must be in the same region as another, because access logs or replicas go between them."""
+"""Finds the buckets that must be in the same region as another, because access logs go between them."""
 
 from __future__ import annotations
 
@@ -11,21 +11,20 @@ from control.naming import first_names
 from control.services.standbys import roles
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import Conflict
-from dataplane.replication.rules import read_replication
 
 
 def find(bucket: Bucket) -> list[Bucket]:
     """Return the linked buckets in the region that `bucket` names."""
     documents = BucketDocument.objects.filter(
         Q(bucket=bucket) | Q(text__contains=f'"{bucket.name}"'),
-        kind__in=(DocumentKind.LOGGING, DocumentKind.REPLICATION),
+        kind=DocumentKind.LOGGING,
     )
     names: set[str] = set()
-    for source, kind, text in documents.values_list("bucket__name", "kind", "text"):
-        targets = _targets(kind, text)
+    for source, text in documents.values_list("bucket__name", "text"):
+        target = json.loads(text)["target_bucket"]
         if source == bucket.name:
-            names |= targets
-        elif bucket.name in targets:
+            names.add(target)
+        elif target == bucket.name:
             names.add(source)
     linked = Bucket.objects.filter(name__in=names - {bucket.name}, region=bucket.region)
     return list(linked.select_related("standby").order_by("name"))
@@ -41,7 +40,7 @@ def describe_left(bucket: Bucket, region: Region) -> str:
     if not (names := first_names(each.name for each in find(bucket) if not can_follow(each))):
         return ""
     return (
-        f"Access logs or replicas go between {bucket.name!r} and these buckets, which works only within a region: "
+        f"Access logs go between {bucket.name!r} and these buckets, which works only within a region: "
         f"{names}. Give them a standby in {region.name!r} too, or remove those rules."
     )
 
@@ -49,10 +48,3 @@ def describe_left(bucket: Bucket, region: Region) -> str:
 def require_none_left(bucket: Bucket, region: Region) -> None:
     if problem := describe_left(bucket, region):
         raise Conflict(problem)
-
-
-def _targets(kind: str, text: str) -> set[str]:
-    if kind == DocumentKind.LOGGING:
-        return {json.loads(text)["target_bucket"]}
-    configuration = read_replication(text)
-    return {rule.bucket for rule in configuration.rules if not rule.remote} if configuration else set()

@@ -58,7 +58,7 @@ def switch(bucket: Bucket, *, origin: AuditOrigin, report: Callable[[str], None]
     roles.reconcile(region, bucket.pk)
     _await_takeover(bucket, pair, standby.region.name)
     if names := first_names(each.name for each in linked_buckets.find(bucket)):
-        report(f"Access logs or replicas between this bucket and these wait until you switch them too: {names}.")
+        report(f"Access logs between this bucket and these wait until you switch them too: {names}.")
     return standby.region.name
 
 

@@ -316,6 +316,17 @@ def test_rules_follow_buckets_that_change_their_region(sites: Sites) -> None:
 
 
 @pytest.mark.long
+def test_a_destination_can_move_away_from_its_source(sites: Sites) -> None:
+    america, europe = sites
+    source, target = versioned(america.s3), versioned(america.s3)
+    replicate(america.s3, source, with_markers(target))
+    america.run("buckets_move", "--bucket", target, "--region", "europe")
+    america.s3.put_object(Bucket=source, Key="a", Body=b"text")
+    wait_for(america.s3, source, "COMPLETED", "a")
+    assert bodies(europe.s3, target) == [("a", b"text")]
+
+
+@pytest.mark.long
 def test_a_backlog_arrives_without_failures_and_lost_replicas_are_sent_again(sites: Sites) -> None:
     america, europe = sites
     here, there = america.s3, europe.s3
