@@ -35,6 +35,8 @@ class GatewaySettings:
     """The node URLs of each other region, in order of preference. The mapping can change at any time."""
     outdated_regions: Collection[str] = ()
     """The other regions that have a node of 0.4.0. The collection can change at any time."""
+    paused_regions: Collection[str] = ()
+    """The other regions that have no URLs because this one is a copy. The collection can change at any time."""
     requires_tls: bool = False
     """Whether plain HTTP is refused (TLS_REQUIRED), also if another region has received it."""
     host_id: str = "anvil"

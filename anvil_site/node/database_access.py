@@ -215,8 +215,8 @@ def _region_client(region: str) -> OtherRegions:
     from s3gateway.settings import GatewaySettings  # noqa: PLC0415
 
     links.logger.disabled = True  # The command prints the reason itself.
-    endpoints, outdated = regions.endpoints(exclude=region), regions.outdated()
-    settings = GatewaySettings(region, region_endpoints=endpoints, outdated_regions=outdated)
+    endpoints, outdated, paused = regions.endpoints(exclude=region), regions.outdated(), regions.paused()
+    settings = GatewaySettings(region, region_endpoints=endpoints, outdated_regions=outdated, paused_regions=paused)
     return RegionCallClient(settings, require_server_keys())
 
 

@@ -11,6 +11,7 @@ from typing import Any, Final
 import aiohttp
 
 from control.other_regions import RegionUnavailable
+from dataplane.contracts.paused_regions import PAUSED
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing
@@ -51,6 +52,8 @@ class RegionCallClient:
             await self._links.close()
 
     async def call(self, region: str, request: Mapping[str, Any], body: bytes = b"") -> AsyncGenerator[Frame]:
+        if region in self._settings.paused_regions:
+            raise RegionUnavailable(region, f"was not asked. {PAUSED}")
         if region in self._settings.outdated_regions:
             raise RegionUnavailable(
                 region,

@@ -335,6 +335,7 @@ def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoi
         accepts_minio_policies=SERVER_MODE_VARIABLE in os.environ,
         region_endpoints=regions.urls,
         outdated_regions=regions.outdated,
+        paused_regions=regions.paused,
         requires_tls=_requires_tls(options, node),
         accountless_tenant=options.accountless_tenant,
         domains=options.s3_domains,

@@ -131,6 +131,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "regions_promote": CommandInfo("admin regions promote", works_in_cuts=True),
     "regions_reinstate": CommandInfo("admin regions reinstate", target="--name"),
     "regions_rename": CommandInfo("admin regions rename", target="--name"),
+    "regions_resume": CommandInfo("admin regions resume"),
     "regions_show": CommandInfo("admin regions show", target="--name", read_only=True),
     "relation_add": CommandInfo("relation add", revokes=True),
     "relation_check": CommandInfo("relation check", works_in_cuts=True),

@@ -9,6 +9,8 @@ from django.db.models.functions import Now
 
 from control.models import BackupSchedule, Remote, Webhook
 from control.services.accounts.destination_pause import resume_command
+from control.services.topology import regions
+from dataplane.contracts.paused_regions import RESUME_COMMAND
 from dataplane.metadata.models import LeaseRow, TierRow
 
 NAME: Final = "paused-copy"
@@ -25,7 +27,8 @@ def _destinations(region: str) -> dict[str, QuerySet[Any]]:
 
 
 def pause(region: str) -> None:
-    """Pause the tiers, backup schedules, remotes and webhooks. This can be repeated after a crash."""
+    """Pause the tiers, backup schedules, remotes, webhooks and calls to other regions. This can be repeated."""
+    regions.pause_calls(region)
     destinations, paused = _destinations(region), _still_paused(region)
     ids = {
         kind: [*rows.filter(paused=False).values_list("pk", flat=True), *(row.pk for row in paused.get(kind, ()))]
@@ -47,12 +50,14 @@ def forget_resumed(region: str) -> None:
 def problem(region: str) -> str:
     """Return the message for the cluster's status, or "" if nothing that `pause` has paused is still waiting."""
     commands = [f"`{resume_command(row)}`" for rows in _still_paused(region).values() for row in rows]
+    if regions.paused():
+        commands.append(f"`{RESUME_COMMAND}`")
     if not commands:
         return ""
     return (
-        "This deployment was started from a copy, so its tiers, backup schedules, remotes and webhooks were paused. "
-        "In a drill, leave them paused. If it replaces the original, stop that for good, and then run: "
-        f"{', '.join(commands)}."
+        "This deployment was started from a copy, so its tiers, backup schedules, remotes, webhooks and calls to "
+        "other regions were paused. In a drill, leave them paused. If it replaces the original, stop that for good, "
+        f"and then run: {', '.join(commands)}."
     )
 
 

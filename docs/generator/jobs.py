@@ -14,6 +14,7 @@ from control.services.repair.repair_rate import NAME as REPAIR_RATE
 from control.services.repair.repair_totals import NAME as HEALING_TALLY
 from control.services.skipped_settings import NAME as SKIPPED_SETTINGS
 from control.services.topology.clock_skew import NAME as CLOCK_OFFSETS
+from control.services.topology.regions import PAUSE_LEASE as PAUSED_REGIONS
 from control.services.topology.shard_counts import NAME as HELD_SHARDS
 from dataplane.jobs.cleanup.inherited_status import NAME as INHERITED_STATUS
 from dataplane.jobs.cleanup.lifecycle.schedule import NAME as LIFECYCLE
@@ -138,6 +139,7 @@ LEASES: Final = (
         (KEY_REWRAP,),
         "[rewraps](../security/keys.md) keys and secrets after the server key is replaced",
     ),
+    ((PAUSED_REGIONS,), "keeps a [copy](../operate/back-up.md) from calling other regions; no process holds it"),
     (("restore/N",), "is held while a single bucket is restored"),
     (
         (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY, CLOCK_OFFSETS, LOST_VERSIONS, PAUSED_COPY, SKIPPED_SETTINGS),

@@ -15,6 +15,7 @@ import aiohttp
 
 from dataplane.access.mandates import Mandate, write_mandate
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.paused_regions import PAUSED
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import DomainError, EncryptionKeyMissing
@@ -36,6 +37,7 @@ from s3gateway.settings import GatewaySettings
 CALLS_PER_REGION: Final = 32
 """The number of concurrent requests, which leaves the other region's slots to its clients."""
 LATER_SECONDS: Final = 5.0
+_PAUSED_SECONDS: Final = 300.0
 _POST: Final = WrappedRequest("POST", REPLICA_PATH, {RELAY_HEADER: b"replica"})
 _ERRORS: Final = {
     Failure.DOWN: DestinationDownError,
@@ -99,6 +101,8 @@ class ReplicaSender:
     ) -> Any:
         """Return the result of an operation in the target's region, or raise its failure."""
         await self._refresh()
+        if target.region in self._settings.paused_regions:
+            raise TaskPostponed(PAUSED, _PAUSED_SECONDS)
         if problem := self._release_problem(target.region):
             raise DestinationDownError(problem)
         async with self._slots[target.region]:

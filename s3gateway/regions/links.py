@@ -17,6 +17,7 @@ from typing import Any, Final, TypeVar
 import aiohttp
 from yarl import URL
 
+from dataplane.contracts.paused_regions import PAUSED
 from dataplane.net.resolver import CachingResolver
 from dataplane.net.sessions import create_session, describe_failure, read_body
 from s3gateway.http.errors import S3Error
@@ -213,6 +214,7 @@ class RegionLinks:
 
     def __init__(self, settings: GatewaySettings, keys: RegionKeys) -> None:
         self._endpoints: Mapping[str, Sequence[str]] = settings.region_endpoints
+        self._paused = settings.paused_regions
         self.slots = RegionSlots(max(1, settings.max_parallel_requests // 2))
         """The slots that bound the number of connections, so that no request waits for one."""
         self._keys = keys
@@ -251,6 +253,8 @@ class RegionLinks:
         raise NoLinkError(region, why)
 
     def _links_to(self, region: str, *, needs_tls: bool) -> list[RegionLink]:
+        if region in self._paused:
+            raise S3Error("ServiceUnavailable", f"The bucket is in the region {region!r}. {PAUSED}")
         urls = self._endpoints.get(region, ())
         usable = [url for url in urls if url.startswith("https:") or not needs_tls]
         if not urls:

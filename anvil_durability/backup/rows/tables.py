@@ -16,6 +16,7 @@ from psycopg import sql
 
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, alias_of
+from control.services.topology.regions import PAUSE_LEASE
 from dataplane.erasure.stripes import SEAL_BYTES
 from dataplane.jobs.key_usage import NAME as KEY_USES
 from dataplane.metadata.database.tables import (
@@ -77,7 +78,7 @@ A restored cluster must not know the copies on tiers, or it would delete those o
 _ROW_FILTERS: Final = {
     BLOB: "WHERE refs > 0 ORDER BY id",
     # Only metadata snapshots include this table.
-    LEASE: f"WHERE name IN ('{KEY_USES}', '{DEPLOYMENT_LEASE}', '{RESTORE_LEASE}')",
+    LEASE: f"WHERE name IN ('{KEY_USES}', '{DEPLOYMENT_LEASE}', '{RESTORE_LEASE}', '{PAUSE_LEASE}')",
     TASK: f"""WHERE kind NOT IN (
         '{TaskKind.DELETE_OBJECT}', '{TaskKind.REPAIR_BLOB}', '{TaskKind.REBALANCE_BLOBS}', '{TaskKind.BACK_UP_BLOBS}'
     )""",

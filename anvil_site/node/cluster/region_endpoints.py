@@ -33,6 +33,8 @@ class RegionEndpoints:
         self._urls: dict[str, Sequence[str]] = {}
         self.outdated: set[str] = set()
         """The regions that have a node of the last release. It is updated in place too."""
+        self.paused: set[str] = set()
+        """The regions that have no URLs because this one is a copy. It is updated in place too."""
 
     @property
     def urls(self) -> Mapping[str, Sequence[str]]:
@@ -43,6 +45,7 @@ class RegionEndpoints:
         try:
             found = await in_thread(lambda: regions.endpoints(exclude=self._region))
             outdated = await in_thread(regions.outdated) if found else set()
+            paused = set() if all(found.values()) else await in_thread(regions.paused)
         except Error as error:
             logger.warning("Cannot read the endpoints of other regions", extra={"reason": " ".join(str(error).split())})
             return
@@ -51,6 +54,8 @@ class RegionEndpoints:
         self._urls.update(found)
         self.outdated.clear()
         self.outdated.update(outdated)
+        self.paused.clear()
+        self.paused.update(paused)
 
     async def run(self, changes: CommitWatcher) -> None:
         """Refresh the endpoints periodically until cancelled. `changes` must track the global database."""

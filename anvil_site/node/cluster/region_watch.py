@@ -17,6 +17,7 @@ from anvil_site.node.processes.running_node import RunningNode
 from control.deployment import get_deployment
 from control.global_copy.link import LINK
 from control.services import region_renaming, region_status
+from control.services.topology import regions
 from dataplane.errors import Conflict
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
@@ -52,7 +53,7 @@ class RegionWatch:
     def _follow_promotions(self) -> None:
         if not generations.require_current():  # A region that was given up may still have been promoted.
             self._rests_until = time.monotonic() + LONG_IDLE_INTERVAL_SECONDS
-        elif not LINK.is_cut_off:
+        elif not LINK.is_cut_off and not regions.paused():  # A copy leaves the former databases to its original.
             from anvil_durability.promotion import rejoining  # noqa: PLC0415 - only with several regions
 
             rejoining.look_for_former_databases(self._node.region)

@@ -2,16 +2,25 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from django.db import transaction
-from django.db.models import F, Max
+from django.db.models import F, Max, Q
+from django.db.models.functions import Now
 
 from control.models import Node, NodeState, Region
 from control.naming import validate_region_name
 from control.services import audit
 from control.services.origin import AuditOrigin
 from control.services.topology.node_versions import LAST_RELEASE
+from dataplane.contracts.paused_regions import PAUSED
 from dataplane.errors import AlreadyExists, Conflict
+from dataplane.metadata.models import LeaseRow
+from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.metadata.tasks.task_admin import wake_tasks
 
+PAUSE_LEASE: Final = "paused-regions"
+"""The name of a lease that is never acquired. Its cursor has the IDs of the regions that this one must not call."""
 _AUDITED = ("name",)
 _DEFAULT_NAME = "us-east-1"
 _MAX_NODES = 1024
@@ -60,7 +69,8 @@ def outdated() -> set[str]:
 def endpoints(*, exclude: str) -> dict[str, list[str]]:
     """Return the advertised API URLs of every region except `exclude`, with the most recently seen nodes first.
 
-    A former name stands for its region too, except for the one that clients send by default.
+    A former name stands for its region too, except for the one that clients send by default. A `paused` region has no
+    URLs, which keeps every channel from reaching it.
     """
     rows = (
         Node.objects.exclude(region__name=exclude)
@@ -76,4 +86,31 @@ def endpoints(*, exclude: str) -> dict[str, list[str]]:
         found |= {name: urls for name in former_names if name != _DEFAULT_NAME}
         if url not in urls and len(urls) < _MAX_URLS_PER_REGION:
             urls.append(url)
-    return found
+    return found | {name: [] for name in found.keys() & paused()} if found else found
+
+
+def pause_calls(region: str) -> None:
+    """Keep this region from calling the others that have a node now, because they belong to the original."""
+    others = Region.objects.exclude(name=region).filter(nodes__isnull=False).distinct()
+    fields = {"holder": "", "token": 0, "expires": Now(), "cursor": list(others.values_list("pk", flat=True))}
+    if fields["cursor"]:
+        LeaseRow.objects.update_or_create(name=PAUSE_LEASE, defaults=fields)
+
+
+def paused() -> set[str]:
+    """Return the present and former names of the regions that this one must not call."""
+    if not (ids := LeaseRow.objects.filter(name=PAUSE_LEASE).values_list("cursor", flat=True).first()):
+        return set()
+    return {name for row in Region.objects.filter(pk__in=ids) for name in (row.name, *row.former_names)}
+
+
+def resume_calls(region: str, *, origin: AuditOrigin) -> bool:
+    """Let this region call the others again. Return False if that was not paused."""
+    pause = LeaseRow.objects.filter(name=PAUSE_LEASE)
+    if not pause.exists():
+        return False
+    with transaction.atomic():  # Workers look at the regions again when the global database commits.
+        audit.record(origin, "region.resume", region)
+        pause.delete()
+    wake_tasks(Q(last_error=PAUSED), running_kinds=[TaskKind.REPLICATE_OBJECT])
+    return True

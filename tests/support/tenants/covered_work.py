@@ -67,6 +67,7 @@ COMMANDS: Final = (
     *(f"{noun}_list --limit 20" for noun in ("tenants", "buckets", "apps", "credentials", "policies", "keys", "users")),
     *(f"{noun}_list" for noun in ("audit", "leases", "logs", "nodes", "regions", "remotes", "stores", "tasks")),
     "buckets_list_unclaimed",
+    "regions_resume",
     "standbys_list",
     "standbys_list_returned --bucket source",
     "tiers_list",

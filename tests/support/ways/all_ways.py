@@ -72,6 +72,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
         *(f"lease {name}" for name in ("held-shards", "repair-rate", "healing-tally", "client-load", "clock-offsets")),
         *(f"lease {name}" for name in ("lost-versions", "location", "paused-copy", "skipped-settings")),
         "lease lifecycle-counts",
+        "lease paused-regions",
     ),
 }
 """By reason, the operations and jobs that reach no object."""

@@ -143,7 +143,9 @@ def test_other_commands_do_not_need_the_database(command: str) -> None:
 def test_help_lists_what_an_operator_types(capsys: pytest.CaptureFixture[str]) -> None:
     main([])
     shown = capsys.readouterr().out
-    assert "admin regions      create | delete | failover | list | promote | reinstate | rename | show" in shown
+    assert (
+        "admin regions      create | delete | failover | list | promote | reinstate | rename | resume | show" in shown
+    )
     for info in COMMAND_TABLE.values():
         assert not info.own or f"\n  {info.spelling.split()[0]} " in shown
     assert "startproject" not in shown

@@ -66,11 +66,13 @@ def replica_sender(options: Options) -> ReplicaSender:
     async def refresh() -> None:
         nonlocal due_at
         async with lock:
-            if time.monotonic() >= due_at:
+            if regions.paused or time.monotonic() >= due_at:  # The end of a pause wakes its tasks only once.
                 await regions.look()
                 due_at = time.monotonic() + _REFRESH_SECONDS
 
-    settings = GatewaySettings(options.region, region_endpoints=regions.urls, outdated_regions=regions.outdated)
+    settings = GatewaySettings(
+        options.region, region_endpoints=regions.urls, outdated_regions=regions.outdated, paused_regions=regions.paused
+    )
     return ReplicaSender(settings, lambda: options.secret_keys, refresh)
 
 

@@ -21,11 +21,12 @@ from control.global_copy.source import Source, using
 from control.services.accounts import key_deletion
 from control.services.standbys import roles, status
 from control.services.topology import regions
+from dataplane.contracts.paused_regions import PAUSED
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing, StorageFull
 from dataplane.standby.clearance import find_unreadable
-from dataplane.standby.client import RegionClient
+from dataplane.standby.client import CallFailed, RegionClient
 from dataplane.standby.contents import ContentFetcher
 from dataplane.standby.partner import PartnerRegion
 from dataplane.standby.provider import StandbyProvider
@@ -154,6 +155,8 @@ class StandbyJob:
         return PartnerRegion(PullerDependencies(pool, client, contents), own_names)
 
     async def _endpoints(self, name: str) -> Sequence[str]:
+        if name in await in_thread(regions.paused):
+            raise CallFailed(PAUSED)
         return (await in_thread(lambda: regions.endpoints(exclude=self._region))).get(name, ())
 
     async def _require_space(self) -> None:
