@@ -14,14 +14,36 @@ from django.core.management import get_commands, load_command_class
 from django.core.management.base import CommandError
 from django.db import connections
 
+from anvil_http.errors import ClientGone
 from control.management.command_table import COMMAND_TABLE
 
 logger = logging.getLogger("anvil_site.region_calls.commands")
 
 MAX_RUNNING: Final = 8
 """The number of commands that a worker runs at a time. Each has a thread, and a connection to each database."""
+_PULSE_SECONDS: Final = 0.1
+"""The longest time without output. A server notices a closed connection only when it sends something."""
 
 Document = dict[str, Any]
+
+
+class _CallerLeft(BaseException):
+    """Ends a command as `KeyboardInterrupt` would, so that no handler takes it for the failure of one step."""
+
+
+class _Interrupter:
+    """A wrapper of database statements that rolls back the transaction of a command whose caller has left."""
+
+    def __init__(self, has_left: threading.Event) -> None:
+        self._has_left = has_left
+        self._has_raised = False
+
+    def __call__(self, execute: Callable[..., Any], sql: str, params: Any, many: bool, context: Document) -> Any:
+        result = execute(sql, params, many, context)  # First, because it may wait for a lock.
+        if self._has_left.is_set() and context["connection"].in_atomic_block and not self._has_raised:
+            self._has_raised = True  # The command may need the database to clean up.
+            raise _CallerLeft
+        return result
 
 
 class _Output(io.TextIOBase):
@@ -38,7 +60,7 @@ class CommandRunner:
         self._slots = threading.Semaphore(MAX_RUNNING)
 
     async def run(self, name: str, options: Document, write: Callable[[Document], Awaitable[None]]) -> None:
-        """Run a command. If the caller leaves, its next output interrupts it, as a closed pipe would."""
+        """Run a command. If the caller leaves, its next output or statement in a transaction interrupts it."""
         if name not in COMMAND_TABLE or not COMMAND_TABLE[name].any_region:
             await write({"refusal": f"does not run the command {name!r} for others.", "may_have_run": False})
             return
@@ -54,22 +76,38 @@ class CommandRunner:
             loop.call_soon_threadsafe(frames.put_nowait, frame)
 
         # A move may take hours, and must not keep the worker from ending.
-        work = (self._execute, name, options, emit)
+        work = (self._execute, name, options, emit, has_left)
         threading.Thread(target=contextvars.copy_context().run, args=work, name="command", daemon=True).start()
         try:
-            while "stream" in (frame := await frames.get()):
+            while "stream" in (frame := await _next_frame(frames)):
                 await write(frame)
             await write(frame)
+        except asyncio.CancelledError, ClientGone:
+            has_left.set()
+            logger.info("The caller of a command has left", extra={"command": name})
+            raise
         finally:
             has_left.set()
 
-    def _execute(self, name: str, options: Document, emit: Callable[[Document], None]) -> None:
+    def _execute(
+        self, name: str, options: Document, emit: Callable[[Document], None], has_left: threading.Event
+    ) -> None:
         try:
+            interrupter = _Interrupter(has_left)
+            for connection in connections.all():  # They belong to this thread.
+                connection.execute_wrappers.append(interrupter)
             emit(_result_of(name, options, emit))
-        except BrokenPipeError:
+        except BrokenPipeError, _CallerLeft:
             logger.info("A command of another region was interrupted", extra={"command": name})
         finally:
             self._slots.release()
+
+
+async def _next_frame(frames: asyncio.Queue[Document]) -> Document:
+    try:
+        return await asyncio.wait_for(frames.get(), _PULSE_SECONDS)
+    except TimeoutError:
+        return {"stream": "stdout", "text": ""}
 
 
 def _result_of(name: str, options: Document, emit: Callable[[Document], None]) -> Document:

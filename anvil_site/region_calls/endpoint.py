@@ -14,6 +14,7 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from anvil_durability.databases.in_thread import in_thread
+from anvil_http.errors import ClientGone
 from anvil_site.region_calls.client import REQUEST
 from anvil_site.region_calls.commands import CommandRunner
 from control.deployment import get_deployment
@@ -78,6 +79,8 @@ class RegionCallEndpoint:
                     from anvil_site.region_calls.views import run_view  # noqa: PLC0415 - few workers need the console
 
                     await run_view(call["view"], body, write)
+        except ClientGone:
+            return
         except Exception:
             logger.exception("A call of another region failed")
             await write({"refusal": "failed. The log of its node has the cause.", "may_have_run": True})

@@ -49,16 +49,27 @@ def forward(command: BaseCommand, name: str, region: str, options: Mapping[str, 
     try:
         others = get_deployment().call_regions()
         result = asyncio.run(_print_output(command, others, region, {"command": name, "options": options}))
+    except KeyboardInterrupt:
+        if _modifies(options):
+            command.stderr.write(
+                f"anvil: The command was running in the region {region!r}, which stops it once it notices. It may have "
+                "made its changes by then, so check that."
+            )
+        raise
     except (Unavailable, CommandError) as error:  # The server key may be unavailable too.
         if is_optional:
             command.stderr.write(f"anvil: warning: What only the bucket's region knows may be missing. {error}")
             return False
-        is_unsure = isinstance(error, RegionUnavailable) and error.may_have_run and "reason" in options
+        is_unsure = isinstance(error, RegionUnavailable) and error.may_have_run and _modifies(options)
         advice = " The change may have been made, so check that first." if is_unsure else ""
         raise CommandError(f"{error}{advice}") from error
     if result["status"]:
         raise CommandError(result["message"], returncode=result["status"])
     return True
+
+
+def _modifies(options: Mapping[str, Any]) -> bool:
+    return "reason" in options and not options.get("dry_run") and not options.get("check")
 
 
 async def _print_output(
