@@ -121,6 +121,7 @@ def reclaim(
     try:
         with transaction.atomic():
             owner = Tenant.objects.select_for_update(no_key=True).get(pk=owner.pk)
+            owner.require_region(get_region(regional.region))
             after = {"name": name, "region": regional.region, "id": found.id}
             audit.record(origin, "bucket.reclaim", name, tenant=owner.name, after=after)
             if found.is_for_vectors:

@@ -40,6 +40,7 @@ def switch(bucket: Bucket, *, origin: AuditOrigin, report: Callable[[str], None]
     get_deployment().regional.require(region)
     if standby.phase == StandbyPhase.DROPPING:
         raise Conflict(f"The standby of the bucket {bucket.name!r} has been removed.")
+    bucket.tenant.require_region(standby.region)
     linked_buckets.require_none_left(bucket, standby.region)
     roles.reconcile(region, bucket.pk)
     for _ in range(_ATTEMPTS):

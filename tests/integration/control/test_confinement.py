@@ -17,7 +17,7 @@ from rest_framework.test import APIClient
 
 from control import deployment
 from control.deployment import Deployment, RegionalServices
-from control.models import Bucket, Cell, Node, Region, Role, Tenant
+from control.models import Bucket, BucketStandby, Cell, Node, Region, Role, Tenant
 from control.services import cluster_status, region_renaming
 from control.services.accounts import admin_users
 from control.services.buckets import buckets
@@ -87,6 +87,22 @@ def test_an_unclaimed_bucket_is_not_reclaimed_in_a_forbidden_region() -> None:
     with pytest.raises(CommandError, match="may keep data only in europe"):
         run("buckets_reclaim", "--bucket", "forgotten")
     assert not Bucket.objects.exists()
+
+
+def test_an_unclaimed_vector_bucket_is_not_reclaimed_in_a_forbidden_region(tenant: Tenant) -> None:
+    VectorBucketRow.objects.create(tenant_id=tenant.pk + 1000, name="media")
+    confine("europe")
+    with pytest.raises(CommandError, match="may keep data only in europe"):
+        run("buckets_reclaim", "--bucket", "media", "--tenant-name", "acme")
+    assert not VectorBucketRow.objects.filter(tenant_id=tenant.pk).exists()
+
+
+def test_a_bucket_is_not_switched_to_a_forbidden_region() -> None:
+    create_bucket("paired")
+    BucketStandby.objects.create(bucket=Bucket.objects.get(), region=Region.objects.get(name="europe"))
+    Tenant.objects.update(regions=[REGION])  # A merge or a restore can leave this.
+    with pytest.raises(CommandError, match=f"may keep data only in {REGION}, not in europe"):
+        run("standbys_switch", "--bucket", "paired")
 
 
 def test_deleting_the_only_allowed_region_allows_no_other(tenant: Tenant) -> None:
