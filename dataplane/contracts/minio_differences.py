@@ -283,7 +283,7 @@ class MinioDifference(enum.Enum):
     S3_REPLICATION = Difference(
         ("set_bucket_replication", "delete_bucket_replication", "mc replicate export", "mc replicate remove --all"),
         "Replication rules need no remote target.",
-        "Name a bucket of the same region as `arn:aws:s3:::BUCKET`.",
+        "Name a bucket of your tenant, in any region, as `arn:aws:s3:::BUCKET`.",
         "use/replication.md",
     )
     EXISTING_BUCKET = Difference(
