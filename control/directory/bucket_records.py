@@ -22,7 +22,7 @@ MAX_LOADED_DOCUMENT_BYTES: Final = 20 << 10
 _KIND_OF: Final = {kind.value: kind for kind in DocumentKind}
 _SELECT: Final = f"""
     SELECT bucket.id, bucket.name, bucket.tenant_id, bucket.created_at, bucket.public_read, bucket.object_lock,
-        bucket.generation, bucket.quota_bytes, bucket.quota_objects, bucket.profile, bucket.compression,
+        bucket.generation, bucket.quota_bytes, bucket.quota_objects, bucket.profile, bucket.compression, bucket.term,
         (SELECT name FROM control_region WHERE id = bucket.region_id) AS region,
         (SELECT to_json(tenant) FROM (
             SELECT name, {", ".join((*QUOTA_FIELDS, *RATE_FIELDS))} FROM control_tenant WHERE id = bucket.tenant_id
@@ -98,5 +98,6 @@ def _record(row: Bucket, region: str, documents: Mapping[str, str | None]) -> Bu
         rates=rates_of(row.tenant),
         profile=parse_profile(row.profile) if row.profile else None,
         compression=None if row.compression == BucketCompression.DEFAULT else row.compression == BucketCompression.ON,
+        term=row.term,
         loaded_documents=tuple((kind, text) for kind, text in known.items() if text is not None),
     )

@@ -94,6 +94,8 @@ class BucketRecord:
     """The erasure profile to use while enough stores are available, or None to choose by the number of stores."""
     compression: bool | None = None
     """Whether to compress new objects, or None to follow the node's options."""
+    term: int = 0
+    """A counter that is incremented whenever another region takes the bucket over."""
     loaded_documents: tuple[tuple[DocumentKind, str], ...] = field(default=(), compare=False, repr=False)
     """The documents that were loaded with the record, which need not be all. Use `Directory.document`."""
 

@@ -58,6 +58,7 @@ class BucketDestination:
             attempt.is_replicated,
             rule.storage_class,
             create,
+            attempt.row.change,
             is_known=known is not None,
         )
         omitted = await self._sink.apply(order)

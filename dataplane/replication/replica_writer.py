@@ -31,6 +31,8 @@ class ReplicaOrder:
     storage_class: str
     create: bool
     """Whether a missing replica is written."""
+    change: int
+    """The number of the original's last change. `source` is at least as new."""
     is_known: bool = False
     """Whether the replica has been written before, so that its content is probably not needed."""
     content: ForeignContent | None = None

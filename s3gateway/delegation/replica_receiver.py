@@ -19,6 +19,7 @@ from dataplane.errors import (
     Unavailable,
     VaultUnavailable,
 )
+from dataplane.metadata.database.pool import MetadataPool
 from dataplane.objects.reread import ForeignContent
 from dataplane.replication.attempt import (
     DestinationDownError,
@@ -26,6 +27,7 @@ from dataplane.replication.attempt import (
     ReplicationError,
     redact_key,
 )
+from dataplane.replication.receipts import OutOfTurnError, Receipt, ReplicaReceipts, Stamp
 from dataplane.replication.replica_writer import ReplicaOrder, ReplicaWriter
 from dataplane.replication.rows import ReplicationRows
 from dataplane.runtime.piece_buffer import PieceBuffer
@@ -49,12 +51,13 @@ class _ContentNeededError(Exception):
 
 class ReplicaReceiver:
     def __init__(
-        self, services: GatewayServices, identities: IdentityLookup, rows: ReplicationRows, envelope: Envelope
+        self, services: GatewayServices, identities: IdentityLookup, pool: MetadataPool, envelope: Envelope
     ) -> None:
         self._services = services
         self._identities = identities
         self._delegates = GatewayDelegates(services, identities)
-        self._rows = rows
+        self._rows = ReplicationRows(pool)
+        self._receipts = ReplicaReceipts(pool, MAX_AGE_SECONDS)
         self._envelope = envelope
 
     async def __call__(self, stream: RequestStream, flight: InflightRequest) -> Response:
@@ -75,6 +78,8 @@ class ReplicaReceiver:
             return {"result": await self._run(request, frames, flight)}
         except _ContentNeededError:
             return {"failure": Failure.CONTENT_NEEDED}
+        except OutOfTurnError as error:
+            return {"failure": Failure.LATER, "message": str(error)}
         except S3Error as error:
             return {"failure": Failure.RULES, "code": error.code, "message": error.message}
         except (DomainError, ReplicationError) as error:
@@ -94,14 +99,33 @@ class ReplicaReceiver:
             case "is deleted":
                 return await writer.is_deleted(request["key"])
             case "apply":
-                return await writer.apply(await self._order(request, frames, flight))
+                bucket = await self._source_bucket(request, target)
+                names = (bucket.id, target.id, request["key"], request["replica_id"])
+                stamp = Stamp(request["term"], request["change"], request["time"])
+                async with self._receipts.turn(names, stamp) as receipt:
+                    order = await self._order(request, bucket, frames, receipt, flight)
+                    await receipt.keep()  # It may have waited for memory.
+                    return await writer.apply(order)
             case unknown:
                 raise DestinationDownError(f"The destination's region does not know {unknown!r}. Upgrade its nodes.")
 
-    async def _order(self, request: Request, frames: AsyncIterator[Frame], flight: InflightRequest) -> ReplicaOrder:
+    async def _source_bucket(self, request: Request, target: BucketRecord) -> BucketRecord:
         bucket: BucketRecord | None = await self._identities.bucket_by_id(request["bucket"])
         if bucket is None:
             raise DestinationDownError("The destination's region does not know the source bucket.")
+        # A bucket that has changed its region since may have had newer messages, of which this region has no receipts.
+        if request["term"] < bucket.term or request["target_term"] != target.term:
+            raise OutOfTurnError
+        return bucket
+
+    async def _order(
+        self,
+        request: Request,
+        bucket: BucketRecord,
+        frames: AsyncIterator[Frame],
+        receipt: Receipt,
+        flight: InflightRequest,
+    ) -> ReplicaOrder:
         delegate = await self._delegates.acting_for(read_mandate(request["mandate"]))
         source = content = None
         if request["source"] is not None:
@@ -109,7 +133,8 @@ class ReplicaReceiver:
             has_content = request["has_content"]
             if has_content and source.size > SMALL_BYTES:
                 await flight.hold(copy_memory(source.size, self._services.settings))
-            content = ForeignContent(parts, _Content(frames, source.size).read if has_content else _ask_for_content)
+            read = _Content(frames, source.size, receipt).read if has_content else _ask_for_content
+            content = ForeignContent(parts, read)
 
         async def is_replicated(_key: str, _version_id: str | None) -> bool:
             return bool(request["is_sound_link"])
@@ -123,6 +148,7 @@ class ReplicaReceiver:
             is_replicated,
             request["storage_class"],
             request["create"],
+            request["change"],
             content=content,
         )
 
@@ -130,8 +156,9 @@ class ReplicaReceiver:
 class _Content:
     """The content in a request. Its last bytes wait for the message's end, with which the sender vouches for it."""
 
-    def __init__(self, frames: AsyncIterator[Frame], size: int) -> None:
+    def __init__(self, frames: AsyncIterator[Frame], size: int, receipt: Receipt) -> None:
         self._frames = frames
+        self._receipt = receipt
         self._size = size
         self._received = 0
         self._buffer = PieceBuffer()
@@ -140,6 +167,7 @@ class _Content:
         while count:
             if not self._buffer.size:
                 self._buffer.add(await self._next())
+                await self._receipt.keep()
             piece = self._buffer.pop(min(count, self._buffer.size))
             count -= len(piece)
             yield piece

@@ -106,8 +106,8 @@ class ReplicaSender:
         if problem := self._release_problem(target.region):
             raise DestinationDownError(problem)
         async with self._slots[target.region]:
-            head = {**request, "target": target.id, "mandate": write_mandate(mandate), "time": time.time()}
-            message = _Message(self._envelope, head | {"has_content": read is not None}, read)
+            head = {**request, "target": target.id, "target_term": target.term, "mandate": write_mandate(mandate)}
+            message = _Message(self._envelope, head | {"time": time.time(), "has_content": read is not None}, read)
             answer = await self._exchange(target.region, message)
         match answer.get("failure"):
             case None:
@@ -199,6 +199,8 @@ class _RegionSink:
         request = {
             "operation": "apply",
             "bucket": order.bucket.id,
+            "term": order.bucket.term,
+            "change": order.change,
             "key": order.key,
             "replica_id": order.replica_id,
             "source": None if source is None else write_version(source),

@@ -68,7 +68,7 @@ _EXCLUDED_TABLES: Final = {
         INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,
         PACK_STATE, STAGED_VERSION, TIER_COPY, TRACE_WATCHER, TRACED, COMPRESSION_CHANGE, COMPRESSION_SAVING,
         CLASS_CHANGE, USAGE_BATCH, USAGE_DAY, USAGE_LEDGER, USAGE_WRITER,
-        "closed_tenant", "global_copy", "global_copy_change", "region_label", "store_number",
+        "closed_tenant", "global_copy", "global_copy_change", "region_label", "replica_receipt", "store_number",
     },
 }  # fmt: skip
 """The tables that are not backed up because they are transient or can be rebuilt.

@@ -1521,6 +1521,14 @@ CREATE TABLE public.rename_token (
     token text NOT NULL,
     request bytea NOT NULL
 );
+CREATE TABLE public.replica_receipt (
+    replica bytea NOT NULL,
+    term bigint NOT NULL,
+    change bigint NOT NULL,
+    sent double precision NOT NULL,
+    touched timestamp with time zone NOT NULL,
+    is_open boolean NOT NULL
+);
 CREATE TABLE public.retired_blobs (
     id bigint NOT NULL,
     retired timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
@@ -1981,13 +1989,14 @@ INSERT INTO public.django_migrations VALUES
 	(69, 'metadata', '0069_promotions', now()),
 	(70, 'metadata', '0070_standbys', now()),
 	(71, 'metadata', '0071_usage', now()),
-	(72, 'metadata', '0072_closed_tenants', now());
+	(72, 'metadata', '0072_closed_tenants', now()),
+	(73, 'metadata', '0073_replica_receipts', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.class_change_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 72, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 73, true);
 SELECT pg_catalog.setval('public.global_copy_change_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
@@ -2084,6 +2093,8 @@ ALTER TABLE ONLY public.region_label
     ADD CONSTRAINT region_label_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.rename_token
     ADD CONSTRAINT rename_token_pkey PRIMARY KEY (bucket_id, token);
+ALTER TABLE ONLY public.replica_receipt
+    ADD CONSTRAINT replica_receipt_pkey PRIMARY KEY (replica);
 ALTER TABLE ONLY public.retired_blobs
     ADD CONSTRAINT retired_blobs_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.returned_version
@@ -2198,6 +2209,7 @@ CREATE INDEX personaldb_entry_plain ON public.personaldb_entry USING btree (grou
 CREATE INDEX personaldb_key_name_8d9d1446_like ON public.personaldb_key USING btree (name text_pattern_ops);
 CREATE INDEX put_token_created ON public.put_token USING btree (created);
 CREATE INDEX rename_token_created ON public.rename_token USING btree (created);
+CREATE INDEX replica_receipt_touched ON public.replica_receipt USING btree (touched);
 CREATE INDEX retired_blobs_by_creation ON public.retired_blobs USING btree (first_created);
 CREATE INDEX retired_blobs_by_time ON public.retired_blobs USING btree (retired);
 CREATE INDEX returned_version_by_age ON public.returned_version USING btree (created);

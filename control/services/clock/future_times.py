@@ -44,6 +44,7 @@ _COLUMNS: Final[tuple[tuple[type[models.Model], str, timedelta, timedelta], ...]
     (regional.UploadPartRow, "created", _NONE, _NONE),
     (regional.PutTokenRow, "created", _NONE, _NONE),
     (regional.RenameTokenRow, "created", _NONE, _NONE),
+    (regional.ReplicaReceiptRow, "touched", _NONE, _NONE),
     (regional.AccessLogRow, "taken", _NONE, _NONE),
     (regional.PersonalDbGroupRow, "projection_retry_at", _HOUR, _NONE),
     (IndexRetryRow, "due", 6 * _HOUR, _NONE),

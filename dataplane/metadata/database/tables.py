@@ -36,6 +36,7 @@ from dataplane.metadata.models import (
     PersonalDbKeyRow,
     PutTokenRow,
     RenameTokenRow,
+    ReplicaReceiptRow,
     RetiredBlobsRow,
     ReturnedVersionRow,
     StagedVersionRow,
@@ -114,6 +115,7 @@ PACK_STATE = PackStateRow._meta.db_table
 PERSONALDB_ENTRY = PersonalDbEntryRow._meta.db_table
 PERSONALDB_GROUP = PersonalDbGroupRow._meta.db_table
 PERSONALDB_KEY = PersonalDbKeyRow._meta.db_table
+REPLICA_RECEIPT = ReplicaReceiptRow._meta.db_table
 PUT_TOKEN = PutTokenRow._meta.db_table
 RENAME_TOKEN = RenameTokenRow._meta.db_table
 RETIRED_BLOBS = RetiredBlobsRow._meta.db_table

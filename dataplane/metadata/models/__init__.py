@@ -34,7 +34,13 @@ from dataplane.metadata.models.pack import PackGarbageRow, PackRow, PackStateRow
 from dataplane.metadata.models.personaldb import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
 from dataplane.metadata.models.put_token import PutTokenRow
 from dataplane.metadata.models.queue import LeaseRow, TaskRow
-from dataplane.metadata.models.region import GlobalCopyChangeRow, GlobalCopyRow, RegionLabelRow, StoreNumberRow
+from dataplane.metadata.models.region import (
+    GlobalCopyChangeRow,
+    GlobalCopyRow,
+    RegionLabelRow,
+    ReplicaReceiptRow,
+    StoreNumberRow,
+)
 from dataplane.metadata.models.rename_token import RenameTokenRow
 from dataplane.metadata.models.standby import ReturnedVersionRow, StandbyChangeRow, StandbyContactRow, StandbyPairRow
 from dataplane.metadata.models.statistics import StatisticsRow
@@ -76,6 +82,7 @@ __all__ = [
     "PutTokenRow",
     "RegionLabelRow",
     "RenameTokenRow",
+    "ReplicaReceiptRow",
     "RetiredBlobsRow",
     "ReturnedVersionRow",
     "StagedVersionRow",

@@ -1,6 +1,7 @@
 """The models that tie a regional database to its region and stores, also if the global database has forgotten them.
 
 Backups and snapshots omit these rows, because they may be restored onto other stores. Each starting node writes them.
+The receipts of other regions' messages are omitted too, because they last only for minutes.
 """
 
 from __future__ import annotations
@@ -75,3 +76,20 @@ def read_database_id() -> UUID | None:
     """Return the ID of the regional database, or None if no node has started on it."""
     found = LeaseRow.objects.filter(name=DEPLOYMENT_LEASE).values_list("cursor__id", flat=True).first()
     return None if found is None else UUID(found)
+
+
+class ReplicaReceiptRow(models.Model):
+    """The newest message that another region has sent about a replica. See `dataplane.replication.receipts`."""
+
+    replica = models.BinaryField(primary_key=True)
+    """A digest of the two buckets, the key and the version ID."""
+    term = models.BigIntegerField()
+    change = models.BigIntegerField()
+    sent = models.FloatField()
+    touched = models.DateTimeField()
+    is_open = models.BooleanField()
+    """Whether the message is being carried out."""
+
+    class Meta:
+        db_table = "replica_receipt"
+        indexes = [models.Index(fields=["touched"], name="replica_receipt_touched")]

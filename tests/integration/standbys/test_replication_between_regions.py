@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import os
 import socket
+import threading
 from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +17,7 @@ import psycopg
 import pytest
 from botocore.exceptions import ClientError
 
+from s3gateway.delegation.replica_messages import REPLICA_PATH
 from tests.integration.node.test_database_identity import add_tenant, keys
 from tests.support.console import PASSWORD
 from tests.support.html_forms import forms_of
@@ -205,6 +209,74 @@ def test_rules_that_cannot_work_are_refused(sites: Sites) -> None:
 def test_a_request_without_the_server_key_is_refused(sites: Sites) -> None:
     url, headers = f"{sites[1].app.url}/_anvil/replica", {"x-anvil-relayed": "replica"}
     assert httpx.post(url, content=b"{}" * 50, headers=headers, timeout=120, trust_env=False).status_code == 403
+
+
+@contextmanager
+def recorded_messages(sites: Sites) -> Iterator[list[bytes]]:
+    """Put a proxy before europe that records the replica messages, and yield them."""
+    (america, europe), messages = sites, list[bytes]()
+
+    class Proxy(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            body = self.rfile.read(int(self.headers.get("content-length", 0)))
+            reply = deliver(europe, body, self.path)
+            messages.extend([body] if self.path == REPLICA_PATH.decode() else [])
+            self.send_response_only(reply.status_code)
+            self.send_header("content-length", str(len(reply.content)))
+            self.send_header("connection", "close")
+            self.end_headers()
+            self.wfile.write(reply.content)
+
+    def route(old: str, new: str, *, is_recorded: bool) -> None:
+        def is_routed() -> bool:
+            count = len(messages)
+            replicated(sites)
+            return (len(messages) > count) == is_recorded
+
+        with psycopg.connect(america.options["GLOBAL_DATABASE_URL"]) as connection:
+            connection.execute("UPDATE control_node SET api_address = %s WHERE api_address = %s", [new, old])
+        wait_until(is_routed, "america uses the new address", pause_seconds=0.5)
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}"
+        try:
+            route(europe.app.url, url, is_recorded=True)
+            yield messages
+        finally:
+            route(url, europe.app.url, is_recorded=False)
+            server.shutdown()
+
+
+def deliver(site: Site, message: bytes, path: str = REPLICA_PATH.decode()) -> httpx.Response:
+    headers = {"x-anvil-relayed": "replica"}
+    return httpx.post(site.app.url + path, content=message, headers=headers, timeout=120, trust_env=False)
+
+
+@pytest.mark.long
+def test_a_repeated_message_undoes_nothing(sites: Sites) -> None:
+    here, there = (site.s3 for site in sites)
+    source, target = replicated(sites, ObjectLockEnabledForBucket=True)
+    with recorded_messages(sites) as messages:
+
+        def is_recorded() -> bool:
+            count, key = len(messages), name("probe")
+            here.put_object(Bucket=source, Key=key)
+            wait_for(here, source, "COMPLETED", key)
+            return len(messages) > count
+
+        wait_until(is_recorded, "replicas pass the proxy")
+        here.put_object(Bucket=source, Key="a", Body=b"x", ACL="public-read", ObjectLockLegalHoldStatus="OFF")
+        version_id = here.put_object(Bucket=source, Key="b", Body=b"x")["VersionId"]
+        wait_for(here, source, "COMPLETED", "a", "b")
+        earlier = list(messages)
+        here.put_object_acl(Bucket=source, Key="a", ACL="private")
+        here.put_object_legal_hold(Bucket=source, Key="a", LegalHold={"Status": "ON"})
+        wait_for(here, source, "COMPLETED", "a")
+    there.delete_object(Bucket=target, Key="b", VersionId=version_id)
+    assert {deliver(sites[1], message).status_code for message in earlier} == {200}
+    hold = there.get_object_legal_hold(Bucket=target, Key="a")["LegalHold"]["Status"]
+    assert (is_public(there, target, "a"), hold, "b" in keys(there, target)) == (False, "ON", False)
 
 
 def test_a_tenant_admin_gets_a_key_through_rest_and_a_rule_through_the_form(sites: Sites) -> None:

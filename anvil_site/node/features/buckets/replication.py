@@ -79,8 +79,8 @@ def replica_sender(options: Options) -> ReplicaSender:
 def with_replica_receiver(
     services: GatewayServices, options: Options, engine: Engine, directory: DjangoDirectory
 ) -> GatewayServices:
-    envelope, rows = Envelope(KeyRing(*options.secret_keys)), ReplicationRows(engine.metadata.pool)
-    return replace(services, replica_receiver=ReplicaReceiver(services, directory, rows, envelope))
+    envelope, pool = Envelope(KeyRing(*options.secret_keys)), engine.metadata.pool
+    return replace(services, replica_receiver=ReplicaReceiver(services, directory, pool, envelope))
 
 
 async def _report(bucket: BucketRecord, rule: ReplicationRule, error: str) -> None:
