@@ -16,7 +16,7 @@ from control.deployment import get_deployment
 from control.models import Bucket, Node, Store, Tenant
 from control.services.topology.capacity import total_capacity
 from control.services.topology.lost_stores import usable_stores
-from control.sizes import in_units
+from control.sizes import format_limit, in_units
 from control.statistics.bucket_usage import own_usage_rows
 from control.statistics.charts import COUNT, SECONDS, SIZE, Chart, ChartSeries, draw, format_step_time, ticks
 from control.statistics.forecast import format_forecast
@@ -157,7 +157,7 @@ def _charts(history: StatisticsHistory, subject: ChartSubject, now: datetime) ->
                     )
                 ],
                 SIZE,
-                note=f"of {in_units(quota)} allowed, {format_forecast(levels, quota, now)}" if quota else "",
+                note=f"of {format_limit(quota)} allowed, {format_forecast(levels, quota, now)}" if quota else "",
                 empty="Nothing is stored yet.",
             )
         )

@@ -81,8 +81,18 @@ class UsageReport:
     lines: list[Line]
     """Each has the query's keys, `byte_hours`, `byte_hours_by_class` and the `COUNTERS`."""
     missing: list[str]
-    """A message for each region whose figures are still to come."""
+    """A message for each region whose figures are still to come, and for days that have not begun."""
     notes: list[str]
+    has_today: bool
+
+    @property
+    def is_complete(self) -> bool:
+        return not (self.missing or self.has_today)
+
+    @property
+    def warnings(self) -> list[str]:
+        """The notes, and that the figures are provisional."""
+        return [*self.notes, *(["Today has not ended, so its figures still grow."] if self.has_today else [])]
 
 
 def parse_query(
@@ -120,7 +130,9 @@ def report(query: UsageQuery, now: datetime) -> UsageReport:
     missing, notes = _gaps(query, now)  # Reports that arrive meanwhile cannot make these too optimistic.
     if not (lines := lines_of(query, now)):
         _require_known_names(query)
-    return UsageReport(query, lines, missing, notes)
+    if query.last_day > (today := day_of(now)):
+        missing.append(f"The days after {today} have not begun.")
+    return UsageReport(query, lines, missing, notes, has_today=query.first_day <= today <= query.last_day)
 
 
 def _require_known_names(query: UsageQuery) -> None:

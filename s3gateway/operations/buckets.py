@@ -177,9 +177,10 @@ def _check_region(call: Call, constraint: str, document: bytes) -> None:
         )
         # A chunked body cannot be forwarded, because its decoded form no longer matches the signature.
         raise error if call.context.payload.kind.chunked else RemoteRegionError(requested, error, document)
+    known = ", ".join(map(repr, sorted({region, *call.settings.region_endpoints})))
     raise S3Error(
         "InvalidLocationConstraint",
-        f"The specified location-constraint '{constraint}' is not valid; expecting '{region}' or none",
+        f"The specified location-constraint '{constraint}' is not valid; expecting {known} or none",
         fields={"LocationConstraint": constraint},
     )
 

@@ -14,7 +14,7 @@ from django.urls import URLPattern, path
 from django.views.generic import View
 
 from control.admin.tenancy import tenant_of
-from control.models import UsageLedger
+from control.models import Tenant, UsageLedger
 from control.sizes import in_units
 from control.statistics.charts import COUNT, SIZE, Chart, ChartSeries, ChartUnit, Tick, draw
 from control.statistics.number_format import count_text
@@ -35,7 +35,6 @@ _GROUPINGS: Final = {
     "day": "By day",
 }
 _CHART_DAYS: Final = 1096
-_GIB: Final = 1 << 30
 
 
 def usage_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
@@ -69,7 +68,7 @@ class UsageView(View):
             if "csv" in request.GET and not found.missing:
                 return _download(found)
             asked |= {"from": str(query.first_day), "to": str(query.last_day)}
-            context |= {"report": found, **_table(found), **_charts(query, now)}
+            context |= {"report": found, "shown_region": query.region, **_table(found), **_charts(query, now)}
         return TemplateResponse(
             request, "control/admin/usage.html", self.admin.admin_site.each_context(request) | context
         )
@@ -87,23 +86,30 @@ def _table(found: UsageReport) -> dict[str, Any]:
     total = {name: sum(line[name] for line in lines) for name in COUNTERS}
     by_class = {name: sum(line["byte_hours_by_class"].get(name, 0) for line in lines) for name in classes}
     headings = [
-        *(f"GiB-hours {name}" for name in classes),
+        *(f"Stored in {name}" for name in classes),
         *("Reads", "Writes", "Lists", "Deletes", "Other", "Failed", "In", "Out"),
     ]
 
     def figures(line: Line) -> list[tuple[str, str]]:
         texts = [
-            *(f"{line['byte_hours_by_class'].get(name, 0) / _GIB:,.2f}" for name in classes),
+            *(f"{in_units(line['byte_hours_by_class'].get(name, 0))}-hours" for name in classes),
             *(count_text(line[name]) for name in REQUEST_COUNTERS),
             *(in_units(line[name]) for name in ("received_bytes", "sent_bytes")),
         ]
         return list(zip(headings, texts, strict=True))
 
     shown = lines if "day" in keys else sorted(lines, key=lambda line: -line["byte_hours"])
+    shown = shown[:SHOWN_LINES]
+    present = Tenant.objects.in_bulk([line["tenant_id"] for line in shown if "tenant_id" in line])
+
+    def label(line: Line, key: str) -> str:
+        is_deleted = key == "tenant" and line["tenant_id"] not in present
+        return f"{line[key]} (deleted)" if is_deleted else str(line[key])
+
     return {
         "keys": keys,
         "headings": headings,
-        "rows": [([str(line[key]) for key in keys], figures(line)) for line in shown[:SHOWN_LINES]],
+        "rows": [([label(line, key) for key in keys], figures(line)) for line in shown],
         "total": figures(total | {"byte_hours_by_class": by_class}),
     }
 
@@ -127,7 +133,13 @@ def _charts(query: UsageQuery, now: datetime) -> dict[str, Any]:
     stored = [lines[day]["byte_hours"] / hours(day) if day in lines else 0 for day in days]
     traffic = [series("Out", "is-first", SIZE, "sent_bytes"), series("In", "is-second", SIZE, "received_bytes")]
     charts: list[Chart] = [
-        draw("Stored", [ChartSeries("Stored", stored, "is-first", "")], SIZE, note="Daily average", empty="Nothing"),
+        draw(
+            "Stored",
+            [ChartSeries("Stored", stored, "is-first", in_units(sum(stored) / max(count, 1)))],
+            SIZE,
+            note="Daily average",
+            empty="Nothing",
+        ),
         draw("Requests", [series("Requests", "is-first", COUNT, *REQUEST_COUNTERS)], COUNT, empty="None"),
         draw("Transferred", traffic, SIZE, empty="Nothing"),
     ]

@@ -52,7 +52,7 @@ class UsageSerializer(serializers.Serializer[Any]):
         return {
             "from": serializers.DateField(),
             "to": serializers.DateField(),
-            "complete": serializers.BooleanField(help_text="False while a region has yet to report."),
+            "complete": serializers.BooleanField(help_text="True once every region has reported the last day."),
             "warnings": serializers.ListField(child=serializers.CharField()),
             "results": UsageLineSerializer(many=True),
         }
@@ -87,8 +87,8 @@ class UsageView(APIView):
             {
                 "from": query.first_day,
                 "to": query.last_day,
-                "complete": not found.missing,
-                "warnings": [*found.missing, *found.notes],
+                "complete": found.is_complete,
+                "warnings": [*found.missing, *found.warnings],
                 "results": found.lines,
             }
         )

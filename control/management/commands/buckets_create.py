@@ -16,14 +16,20 @@ class Command(ControlCommand):
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)
         parser.add_argument("--tenant-name", help="optional if there is only one tenant")
-        parser.add_argument("--region", help="default: the region of this node")
+        parser.add_argument("--region", help="default: the region of this node, or else one that the tenant may use")
         parser.add_argument(
             "--object-lock", action="store_true", help="enable object lock; enables versioning permanently"
         )
 
     def other_region(self, options: Mapping[str, Any]) -> str | None:
+        from control.deployment import get_deployment
         from control.management.forwarding import other_region
+        from control.services.lookup import get_region, get_tenant_or_only
 
+        if options["region"] is None:
+            tenant = get_tenant_or_only(options["tenant_name"])
+            if tenant.regions and not tenant.allows(get_region(get_deployment().regional.region)):
+                return other_region(tenant.regions[0])
         return other_region(options["region"])
 
     def run(self, **options: Any) -> None:

@@ -14,7 +14,7 @@ from control.management.output import EXIT_FAILURE, ControlCommand
 class Command(ControlCommand):
     help = (
         "Print the byte-hours, requests and transferred bytes of all regions, also of deleted tenants and buckets. "
-        "Exits with 1 if a region has yet to report."
+        "Exits with 1 if a region has yet to report, or a day to begin."
     )
     formats = (*ControlCommand.formats, "csv")
 
@@ -46,7 +46,7 @@ class Command(ControlCommand):
         else:
             columns, lines = spreadsheet.as_table(found)
             self.list(lines if options["format"] == "table" else found.lines, columns=columns)
-        for note in found.notes:
+        for note in found.warnings:
             self.stderr.write(f"anvil: warning: {note}")
         if found.missing:
             raise CommandError(" ".join(["The report is incomplete.", *found.missing]), returncode=EXIT_FAILURE)

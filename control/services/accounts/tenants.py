@@ -25,6 +25,7 @@ from control.services.origin import AuditOrigin
 from dataplane.access.policy.former_names import HeldName
 from dataplane.errors import AlreadyExists, Conflict, InUse, InvalidArgument, NoSuchResource
 from dataplane.metadata.models import BucketStateRow, VectorBucketRow
+from dataplane.placement.tolerance import format_count
 
 BUCKET_LIMIT_CEILING = 1_000_000
 """The highest allowed bucket limit. Above it, counting a tenant's buckets would noticeably slow each creation."""
@@ -152,7 +153,8 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
         row.refuse_if_purged()
         apps, buckets = row.apps.count(), row.buckets.count()
         if apps or buckets:
-            raise InUse("tenant", row.name, f"{apps} apps and {buckets} buckets")
+            contents = f"{format_count(apps, 'app')} and {format_count(buckets, 'bucket')}"
+            raise InUse("tenant", row.name, f"{contents} (see `anvil admin tenants delete --purge`)")
         if names := list(VectorBucketRow.objects.filter(tenant_id=row.pk).values_list("name", flat=True)[:_MAX_NAMED]):
             raise InUse("tenant", row.name, f"the vector buckets {', '.join(names)} {_VECTORS_ADVICE}")
         unclaimed = BucketStateRow.objects.filter(tenant_id=row.pk, deleted=False).order_by("name")

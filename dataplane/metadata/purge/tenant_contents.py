@@ -26,6 +26,7 @@ from dataplane.metadata.models import (
     StandbyPairRow,
     StatisticsRow,
     TextIndexRow,
+    UploadPartRow,
     UploadRow,
     VectorBucketRow,
     VectorIndexRow,
@@ -63,8 +64,11 @@ def count(tenant_id: int, bucket_ids: Collection[int]) -> dict[str, int]:
         delete_markers=Count("pk", filter=Q(delete_marker=True)),
         bytes=Sum("size", default=0),
     )
+    uploads = UploadRow.objects.filter(bucket_id__in=bucket_ids, completed=None)
+    parts = UploadPartRow.objects.filter(upload_row_id__in=uploads.values("pk"))
+    totals["bytes"] += parts.aggregate(bytes=Sum("size", default=0))["bytes"]
     return {name: int(number) for name, number in totals.items()} | {
-        "unfinished_uploads": UploadRow.objects.filter(bucket_id__in=bucket_ids, completed=None).count(),
+        "unfinished_uploads": uploads.count(),
         "tables": IcebergTableRow.objects.filter(bucket_id__in=bucket_ids).count(),
         "personaldb_groups": PersonalDbGroupRow.objects.filter(bucket_id__in=bucket_ids).count(),
         "search_indexes": TextIndexRow.objects.filter(bucket_id__in=bucket_ids).count(),

@@ -87,7 +87,7 @@ def test_a_tenant_with_apps_or_buckets_is_not_deleted(
     create_bucket(
         "photos", tenant_id=tenant.pk, region=region.name, object_lock=False, origin=origin, regional=regional
     )
-    with pytest.raises(InUse, match="1 apps and 1 buckets"):
+    with pytest.raises(InUse, match=r"1 app and 1 bucket .*--purge"):
         tenants.delete(tenant, origin=origin)
     apps.delete(issued.credential.app, origin=origin)
     with pytest.raises(InUse):

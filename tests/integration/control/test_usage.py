@@ -270,6 +270,7 @@ def test_the_report_outlives_its_subjects_and_keeps_names_as_text(site: Site) ->
     [
         (("--to", "2026-02-30"), "2026-02-30.*a day that exists"),
         (("--to", "2026-02-28"), "after the last day, 2026-02-28"),
+        (("--to", "9999-12-31"), "have not begun"),
         (("--by", "tenants"), "tenants.*day, region, tenant, bucket"),
         (("--region", "usa"), "usa"),
         (("--tenant-name", "acne"), "acne"),

@@ -53,6 +53,8 @@ def test_one_call_gives_a_month_of_every_tenant_over_all_regions(viewer_client: 
     assert sums == [("acme", 400, 400), ("acme", 4, 4), ("globex", 40_000, 40_000)]
     [line] = viewer_client.get(URL, MARCH | {"by": "region", "region": "europe", "tenant": "globex"}).json()["results"]
     assert (line["region"], line["byte_hours_by_class"]) == ("europe", {"STANDARD": 20_000})
+    for running in ({}, {"to": "9999-12-31"}):
+        assert viewer_client.get(URL, running).json()["complete"] is False
     assert viewer_client.get(URL, {"since": "2026-03-01"}).status_code == 400
 
 
@@ -73,6 +75,7 @@ def test_the_page_has_charts_a_total_and_a_file(admin: AdminUser, tom: AdminUser
     page = browser.get(PAGE, MARCH)
     assert [chart.title for chart in page.context["charts"] if chart.lines] == ["Stored", "Transferred"]
     assert dict(page.context["total"])["Out"] == "39.5 KiB"
+    assert [names for names, _ in page.context["rows"]] == [["globex (deleted)"], ["acme (deleted)"], ["acme"]]
     assert "The usage of all regions" in page.content.decode()
     file = browser.get(PAGE, MARCH | {"csv": "1", "tenant": "globex"})
     assert file.content.decode().splitlines()[1] == "globex,-2,40000,40000,0,0,0,0,0,0,0,40000"

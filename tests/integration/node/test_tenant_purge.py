@@ -29,13 +29,14 @@ def test_the_node_purges_the_tenant_of_its_first_key(module_node: Node) -> None:
     s3 = module_node.s3()
     s3.create_bucket(Bucket="leaving")
     s3.put_object(Bucket="leaving", Key="key", Body=b"content")
-    s3.create_multipart_upload(Bucket="leaving", Key="unfinished")
+    upload_id = s3.create_multipart_upload(Bucket="leaving", Key="unfinished")["UploadId"]
+    s3.upload_part(Bucket="leaving", Key="unfinished", UploadId=upload_id, PartNumber=1, Body=b"part")
     module_node.command("tenants_disable", "--name", "default")
     result = module_node.command("tenants_delete", "--name", "default", "--purge", "--yes", "--format", "json")
 
     shown = json.loads(result.stdout)
     [counts] = shown["deleted"]["regions"].values()
-    assert counts.items() >= {("buckets", 1), ("versions", 1), ("bytes", 7), ("unfinished_uploads", 1)}
+    assert counts.items() >= {("buckets", 1), ("versions", 1), ("bytes", 11), ("unfinished_uploads", 1)}
     until = {each["place"]: each["until"] for each in shown["traces"]}
     left = datetime.fromisoformat(until["snapshots"]) - datetime.now(UTC)
     assert timedelta(minutes=30) < left < timedelta(hours=6)

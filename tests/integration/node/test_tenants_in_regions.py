@@ -106,6 +106,8 @@ def test_a_confined_tenant_gets_no_data_into_the_other_region(regions: Regions) 
 
     america.s3.create_bucket(Bucket="without-location")
     assert america.s3.head_bucket(Bucket="without-location")["BucketRegion"] == "europe"
+    america.node.command("buckets_create", "--bucket", "x-by-command", "--tenant-name", "confined")
+    europe.s3.delete_bucket(Bucket="x-by-command")
     with Client(america.url, america.key["AccessKeyId"], america.key["SecretAccessKey"]) as native:
         assert native.create_bucket("native-without-location").info().region == "europe"
         with pytest.raises(AnvilError, match=refusal):
