@@ -70,8 +70,8 @@ ADMIN_MENU: Final = (
         MenuPage(
             "Tenants", "control_tenant_changelist", "A tenant is an isolated account with its own buckets and apps."
         ),
+        MenuPage("Usage", "control_usage"),
     ),
-    _entry("Usage", "receipt_long", MenuPage("Usage", "control_usage")),
     _entry(
         "Encryption keys",
         "lock",

@@ -65,6 +65,7 @@ OPEN = {
     "/admin/control/app/access-check/",
     "/admin/control/bucket/objects/",
     "/admin/control/iampolicyversion/",
+    "/admin/control/node/usage/",
     "/admin/control/openidprovider/",
     "/admin/metadata/",
     "/admin/metadata/tierrow/",
@@ -84,6 +85,7 @@ OPEN_IN_REST = {
     "buckets/1/presign/",
     "credentials/1/reset-secret/",
     "statistics/",
+    "usage/",
 }
 APP_PAGES = ("/admin/control/", "/admin/metadata/")
 """Of a route with a choice in it."""
