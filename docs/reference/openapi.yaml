@@ -11842,7 +11842,7 @@ components:
           format: date
         complete:
           type: boolean
-          description: False while a region has yet to report.
+          description: True once every region has reported the last day.
         warnings:
           type: array
           items:
