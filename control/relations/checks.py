@@ -57,7 +57,7 @@ def check_all(tenant_id: int, questions: Sequence[CheckRequest]) -> list[Permiss
     for number, question in enumerate(questions):
         key = (str(question.subject), question.name, question.thing.type, sorted(question.context.items()))
         groups.setdefault(repr(key), []).append(number)
-    results: list[PermissionResult | DomainError] = [NO] * len(questions)
+    results: dict[int, PermissionResult | DomainError] = {}
     for indexes in groups.values():
         first = questions[indexes[0]]
         refs = [questions[number].thing for number in indexes]
@@ -66,9 +66,8 @@ def check_all(tenant_id: int, questions: Sequence[CheckRequest]) -> list[Permiss
             found = check_objects(tenant_id, first.subject, refs, first.name, first.context)
         except DomainError as error:
             found = [error] * len(indexes)
-        for place, number in enumerate(indexes):
-            results[number] = found[place]
-    return results
+        results.update(zip(indexes, found, strict=True))
+    return [results[number] for number in range(len(questions))]
 
 
 def check_objects(
