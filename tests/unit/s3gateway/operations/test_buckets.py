@@ -100,7 +100,7 @@ async def test_create_in_other_regions(client: GatewayClient, directory: MemoryD
     unknown = await client.put("/made", configuration("mars-1"))
     assert (unknown.status, unknown.code) == (400, "InvalidLocationConstraint")
     assert unknown.xml.findtext("LocationConstraint") == "mars-1"
-    assert "expecting 'us-east-1'" in (unknown.xml.findtext("Message") or "")
+    assert "expecting 'eu-west-1', 'us-east-1' or none" in (unknown.xml.findtext("Message") or "")
     assert "made" not in directory.buckets
 
 
