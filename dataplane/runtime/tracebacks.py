@@ -7,6 +7,9 @@ away.
 
 from __future__ import annotations
 
+import asyncio
+from typing import Any
+
 
 def drop_tracebacks[Error: BaseException](error: Error) -> Error:
     """Remove the tracebacks of an exception and its causes, and return the exception."""
@@ -19,3 +22,19 @@ def drop_tracebacks[Error: BaseException](error: Error) -> Error:
             current.__traceback__ = None
             pending += (current.__cause__, current.__context__)
     return error
+
+
+def cancel_and_forget(task: asyncio.Task[Any]) -> None:
+    """Cancel a task whose outcome nobody reads.
+
+    A task keeps its `CancelledError` until that is raised again. The traceback often leads back to the task.
+    """
+    task.cancel()
+    task.add_done_callback(_forget)
+
+
+def _forget(task: asyncio.Task[Any]) -> None:
+    try:
+        task.result()
+    except (asyncio.CancelledError, Exception) as error:
+        drop_tracebacks(error)

@@ -24,6 +24,7 @@ from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.placement.domains import node_count, spread
 from dataplane.placement.rendezvous import rank_stores
 from dataplane.placement.stripe import Stripe, Topology
+from dataplane.runtime.tracebacks import cancel_and_forget
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.plan import QuorumDecision, WritePlan
 from dataplane.shards.writing.frame_encoder import FrameEncoder
@@ -240,14 +241,14 @@ class WriteAttempt:
                     failures.update(task.result())
         except BaseException:
             for task in waiting:
-                task.cancel()
+                cancel_and_forget(task)
             raise
         late: set[int] = set()
         for task in waiting:
             late.update(group_of[task].indexes)
             if headers is None or group_of[task].is_queued:
                 # A shard that lacks a frame cannot be completed, and queued writes would pile up in memory.
-                task.cancel()
+                cancel_and_forget(task)
                 await group_of[task].discard()
             else:
                 # The write may still succeed, but the shard needs repair until that is confirmed.

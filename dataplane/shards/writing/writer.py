@@ -27,6 +27,7 @@ from dataplane.erasure.stripes import CHUNK_BYTES
 from dataplane.errors import DomainError, QuorumNotReached, StorageFull
 from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.bulk import bulk_threads
+from dataplane.runtime.tracebacks import cancel_and_forget
 from dataplane.shards.reading.coded_segments import read_content
 from dataplane.shards.reading.fragments import TooFewFragmentsError
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
@@ -245,7 +246,7 @@ class BlobWriter:
         self._owner.batch_memory.give(self._held_bytes)
         self._held, self._held_bytes = {}, 0
         if self._sending is not None:
-            self._sending.cancel()
+            cancel_and_forget(self._sending)
             await asyncio.gather(self._sending, return_exceptions=True)
             self._sending = None
         if self._placement is not None:

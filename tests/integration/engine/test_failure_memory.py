@@ -159,8 +159,11 @@ async def test_writing_to_failing_stores_frees_its_buffers(stored: Stored, step:
 
 
 async def test_an_aborted_write_frees_its_buffers(stored: Stored) -> None:
+    turns = iter((1, 3, 8, 20))
+
     async def disconnect() -> None:
-        await asyncio.sleep(0)  # Let the batch start.
+        for _ in range(next(turns)):  # Let the batch get further each time.
+            await asyncio.sleep(0)
         raise ConnectionResetError
 
     await assert_no_buffers_in_cycles(lambda: upload(stored, disconnect))
