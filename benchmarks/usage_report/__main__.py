@@ -59,7 +59,7 @@ def main() -> None:
             person = ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
 
             def command(by: str) -> str:
-                return node.manage("usage", "--to", "2026-01-31", "--by", by, "--format", "csv")
+                return node.manage("usage_show", "--to", "2026-01-31", "--by", by, "--format", "csv")
 
             reports: dict[str, Callable[[], str]] = {
                 "the command, by tenant": lambda: command("tenant"),

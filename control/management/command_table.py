@@ -200,7 +200,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "tokens_list": CommandInfo("admin tokens list"),
     "tokens_revoke": CommandInfo("admin tokens revoke", target="--name"),
     "trace": CommandInfo("trace", works_in_cuts=True, any_region=True),
-    "usage": CommandInfo("admin usage", read_only=True),
+    "usage_show": CommandInfo("admin usage show", read_only=True),
     "users_create": CommandInfo("admin users create", target="--username"),
     "users_delete": CommandInfo("admin users delete", target="--username", revokes=True),
     "users_end_access": CommandInfo("admin users end-access", target="--username", revokes=True),

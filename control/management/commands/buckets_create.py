@@ -25,11 +25,13 @@ class Command(ControlCommand):
         from control.deployment import get_deployment
         from control.management.forwarding import other_region
         from control.services.lookup import get_region, get_tenant_or_only
+        from control.services.topology import regions
 
         if options["region"] is None:
             tenant = get_tenant_or_only(options["tenant_name"])
             if tenant.regions and not tenant.allows(get_region(get_deployment().regional.region)):
-                return other_region(tenant.regions[0])
+                served = regions.endpoints(exclude="")
+                return next((name for name in tenant.regions if name in served), None)
         return other_region(options["region"])
 
     def run(self, **options: Any) -> None:

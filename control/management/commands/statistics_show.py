@@ -39,4 +39,6 @@ class Command(ControlCommand):
             rows = [row for row in rows if row["requests"]]  # Idle periods would clutter the table.
         self.list(rows, columns=COLUMNS[:9])
         if not (options["bucket"] or options["node"]) and Region.objects.count() > 1:
-            self.stderr.write(f"These figures cover only the region {region}. `anvil admin usage` covers all regions.")
+            self.stderr.write(
+                f"These figures cover only the region {region}. `anvil admin usage show` covers all regions."
+            )

@@ -232,7 +232,7 @@ def test_a_quota_counts_a_bucket_only_in_the_region_that_serves_it(site: Site, o
 
 def command(*arguments: str) -> str:
     output = io.StringIO()
-    call_command("usage", "--from", "2026-03-01", *arguments, stdout=output)
+    call_command("usage_show", "--from", "2026-03-01", *arguments, stdout=output)
     return output.getvalue()
 
 
@@ -253,7 +253,7 @@ def test_the_report_outlives_its_subjects_and_keeps_names_as_text(site: Site) ->
     for model in (Bucket, Tenant, Node, Cell, Region):
         model.objects.all().delete()
     printed = shell_block("operate/usage.md", "admin usage", {"2026-01-01": "2026-03-01", "2026-01-31": "2026-03-01"})
-    text = command(*printed.split()[3:], "--bucket", "photos")
+    text = command(*printed.split()[4:], "--bucket", "photos")
     [line] = csv.DictReader(io.StringIO(text))
     assert list(line.items())[:6] == [
         ("region", REGION),

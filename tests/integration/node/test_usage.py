@@ -31,7 +31,7 @@ CLASSES = {"GET": "read", "HEAD": "read", "PUT": "write", "POST": "write", "DELE
 def usage(node: Node, by: str = "bucket") -> list[dict[str, Any]]:
     """The command exits with 1 just after midnight, but prints all that it has."""
     lines: list[dict[str, Any]] = json.loads(
-        node.command("usage", "--from", "2020-01-01", "--by", by, "--format", "json", check=False).stdout
+        node.command("usage_show", "--from", "2020-01-01", "--by", by, "--format", "json", check=False).stdout
     )
     return lines
 

@@ -75,7 +75,7 @@ COMMANDS: Final = (
     "apply {folder}/apply.yaml",
     f"describe {_TENANT}",
     f"statistics_show {_TENANT}",
-    f"usage {_TENANT}",
+    f"usage_show {_TENANT}",
     "verify source",
     "trace --seconds 1",
     "server_key_status",
