@@ -50,6 +50,14 @@ READS_A_WHOLE_TABLE = {
     "journal.TRIM_DEFAULT_PARTITION",  # the partition of last resort, empty as a rule; in pieces, every hour
     "restored_journal.POSITION_IS_AHEAD",  # a handful of rows
     "task_rows.COUNTS",  # counts everything by nature; a few times a minute
+    # The usage ledger has one row, and its batches and changes of classes are consumed every few seconds.
+    *(f"class_totals.{name}" for name in ("COMPACT", "CORRECT", "IS_UNCHECKED")),
+    *(f"ledger.{name}" for name in ("COMPACT", "HAS_BACKLOG", "LOCK", "MARK", "READ_PAGE", "READ_STATE", "RESTART")),
+    "class_totals.DIFFERENCE",  # counts all versions by nature; once after an upgrade or a recovery
+    "ledger.CLEAR",  # after a restore
+    "ledger.HAS_CHANGED",  # compares every bucket's total by nature
+    "ledger.MEASURE",  # likewise
+    "ledger.PRUNE",  # a row for each worker process of the last months
 }
 
 
