@@ -327,17 +327,18 @@ def test_an_interrupted_command_commits_nothing_in_the_other_region(sites: Sites
     (file := tmp_path / "anvil.json").write_text(json.dumps({"tenants": {"interrupted": {}}}))
     node, far = sites.europe.node, sites.america.node
     blocked = "SELECT FROM pg_locks WHERE relation = 'control_tenant'::regclass AND NOT granted"
-    earlier = len(far.log_text())
+    earlier = len(far.log.read_text())
     with psycopg.connect(node.environ["GLOBAL_DATABASE_URL"]) as holder:
         holder.execute("LOCK control_tenant IN SHARE MODE")
-        arguments = node.software.command("apply", "--region", "america", str(file))
+        # A test run in the background ignores SIGINT, and the command would inherit that.
+        arguments = ["env", "--default-signal=INT", *node.software.command("apply", "--region", "america", str(file))]
         with subprocess.Popen(arguments, env=node.environ, stderr=subprocess.PIPE, text=True) as command:
             wait_until(lambda: holder.execute(blocked).rowcount, "the command waits in america")
             command.send_signal(signal.SIGINT)
             assert "running in the region 'america'" in command.communicate(timeout=120)[1]
-        wait_until(lambda: "has left" in far.log_text()[earlier:], "america has noticed")
+        wait_until(lambda: "has left" in far.log.read_text()[earlier:], "america has noticed")
     wait_until(
-        lambda: "A command of another region was interrupted" in far.log_text()[earlier:], "the command has ended"
+        lambda: "A command of another region was interrupted" in far.log.read_text()[earlier:], "the command has ended"
     )
     assert sites.rest.get("tenants/interrupted/").status_code == 404
 
