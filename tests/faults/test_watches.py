@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import threading
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -35,12 +36,16 @@ def test_nothing_is_missed_over_kills(tmp_path: Path) -> None:
         begun = threading.Event()
 
         def watch() -> None:
-            for event in follow_events(caller, "watched", [("events", "s3:*"), ("initial", "true")], ""):
-                begun.set()
-                if event.kind == "change":
-                    told.append((event.data["s3"]["object"]["key"], event.data["s3"]["object"]["eTag"]))
+            with closing(follow_events(caller, "watched", [("events", "s3:*"), ("initial", "true")], "")) as events:
+                for event in events:
+                    begun.set()
+                    if event.kind == "change":
+                        if event.data["s3"]["object"]["key"] == "last":
+                            return
+                        told.append((event.data["s3"]["object"]["key"], event.data["s3"]["object"]["eTag"]))
 
-        threading.Thread(target=watch, daemon=True).start()
+        watcher = threading.Thread(target=watch, daemon=True)
+        watcher.start()
         assert begun.wait(60)
         written: list[tuple[str, str]] = []
 
@@ -59,7 +64,10 @@ def test_nothing_is_missed_over_kills(tmp_path: Path) -> None:
                 wait_until(lambda number=number: put(number), "a put is acknowledged")
             if target is not None:
                 kill(target, node, chance)
-        wait_until(lambda: set(written) <= set(told), "every acknowledged change is told")
+        # The watcher must end here. It reconnects forever, also to a later test's server that gets the node's port.
+        s3.put_object(Bucket="watched", Key="last")
+        wait_until(lambda: not watcher.is_alive(), "the last change is told")
+        assert set(written) <= set(told)
         for key in {key for key, _ in written}:
             order = [etag for told_key, etag in dict.fromkeys(told) if told_key == key]
             assert order == [etag for written_key, etag in written if written_key == key]
