@@ -17,6 +17,7 @@ REST_FRAMEWORK = {
     "DEFAULT_PARSER_CLASSES": ["control.api.parsers.AnyEncodingJSONParser"],
     "DEFAULT_SCHEMA_CLASS": "control.api.openapi.DescribedSchema",
     "DEFAULT_VERSIONING_CLASS": None,
+    "URL_FORMAT_OVERRIDE": None,  # `?format=csv` is then refused as an unknown filter, instead of with a bare 404.
     "TEST_REQUEST_DEFAULT_FORMAT": "json",
 }
 

@@ -55,7 +55,9 @@ def test_one_call_gives_a_month_of_every_tenant_over_all_regions(viewer_client: 
     assert (line["region"], line["byte_hours_by_class"]) == ("europe", {"STANDARD": 20_000})
     for running in ({}, {"to": "9999-12-31"}):
         assert viewer_client.get(URL, running).json()["complete"] is False
-    assert viewer_client.get(URL, {"since": "2026-03-01"}).status_code == 400
+    for name, value in (("since", "2026-03-01"), ("format", "csv")):
+        refusal = viewer_client.get(URL, {name: value})
+        assert (refusal.status_code, list(refusal.json()["fields"])) == (400, [name])
 
 
 def test_a_tenant_admin_sees_neither_other_tenants_nor_a_deleted_namesake(tom: AdminUser) -> None:
