@@ -12,10 +12,9 @@ from typing import Any, Final
 
 from django.db import connection
 
-from control.models import Bucket, DailyUsage, Node, NodeState, Region, Tenant, UsageLedger
+from control.models import Bucket, DailyUsage, Region, Tenant, UsageLedger
 from control.services import region_status
 from control.services.topology import regions
-from control.services.topology.node_versions import LAST_RELEASE
 from control.services.topology.nodes import LOST_AFTER_SECONDS
 from dataplane.contracts.usage import COUNTERS
 from dataplane.errors import InvalidArgument, NoSuchResource
@@ -180,8 +179,7 @@ def _gaps(query: UsageQuery, now: datetime) -> tuple[list[str], list[str]]:
     notes: list[str] = []
     seen = region_status.last_seen()
     ledgers = list(UsageLedger.objects.exclude(reported_at=None).order_by("started_at"))
-    old_nodes = Node.objects.filter(version__startswith=LAST_RELEASE).exclude(state=NodeState.REMOVED)
-    outdated = set(old_nodes.values_list("region__name", flat=True))
+    outdated = regions.outdated()
     for region in Region.objects.filter(name__in=seen if query.region is None else seen.keys() & {query.region}):
         if day_of(region.created_at) > query.last_day or query.first_day > day_of(now):
             continue

@@ -1,4 +1,4 @@
-"""What every channel to another region says while this one is a paused copy. See `control.services.copy_pause`."""
+"""The refusal of every channel to another region while this one is a paused copy. See `control.services.copy_pause`."""
 
 from __future__ import annotations
 

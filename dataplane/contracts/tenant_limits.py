@@ -64,9 +64,9 @@ def region_refusal(region: str, tenant: str, allowed: Iterable[str]) -> InvalidA
 
 @dataclass(frozen=True, slots=True)
 class TenantShare:
-    """What a region needs to know of a tenant to enforce its quota."""
+    """The limits and usage with which a region enforces a tenant's quota."""
 
     bucket_ids: Sequence[int]
     """The tenant's buckets in this region."""
     elsewhere: QuotaUsage = QuotaUsage(0, 0)
-    """What the other regions have last reported."""
+    """The usage that the other regions have last reported."""

@@ -24,7 +24,7 @@ CONCURRENT_CHECKS = 8
 
 
 class PartOutline(NamedTuple):
-    """What a copy keeps of a part."""
+    """The attributes of a part that a copy keeps."""
 
     number: int
     size: int

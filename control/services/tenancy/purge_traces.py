@@ -26,7 +26,7 @@ type Trace = tuple[str, datetime | None, str]
 """A place, the time until which it keeps traces if there is one, and what it keeps."""
 
 _DELAYS: Final = "A running backup, a failing snapshot, queued deletions or a node or drive that is down delays this."
-"""What can keep contents beyond the time that the settings give. It can begin after the entry has been written."""
+"""The causes that can keep contents longer than the settings say. They can arise after the entry has been written."""
 
 _KEPT: tuple[Trace, ...] = (
     ("usage records", None, "Names and daily totals are kept."),

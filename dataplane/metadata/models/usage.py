@@ -32,7 +32,7 @@ class DailyUsageColumns(models.Model):
     bucket_id = models.BigIntegerField()
     versions = models.BigIntegerField(db_default=0)
     bytes = models.BigIntegerField(db_default=0)
-    """What was stored after the day's last change."""
+    """The amount stored after the day's last change."""
     read_requests = models.BigIntegerField(db_default=0)
     write_requests = models.BigIntegerField(db_default=0)
     list_requests = models.BigIntegerField(db_default=0)

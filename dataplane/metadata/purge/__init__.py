@@ -1,1 +1,1 @@
-"""What the purge of a tenant does in the regional database. `control.services.tenancy` orders the steps."""
+"""The steps of a tenant's purge in the regional database. `control.services.tenancy` orders them."""

@@ -20,7 +20,7 @@ _FAILURES: Final = frozenset({"401", "403", "500"})
 
 
 class CallUsage:
-    """What one call has used so far. The code that serves the call fills it in."""
+    """The usage of one call so far. The code that serves the call fills it in."""
 
     __slots__ = (
         "began", "bucket", "caller", "is_admitted", "metered_received", "metered_sent", "received_bytes", "sent_bytes",
