@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from types import SimpleNamespace
 from typing import Any, Final
 
-from django.db.models import Prefetch
+from django.db import connection
 
-from control.directory.keyed_query import KeyedQuery
-from control.models import Bucket, BucketDocument, BucketPhase
+from control.directory.keyed_query import KeyedQuery, named_rows
+from control.models import Bucket, BucketPhase
 from control.models.bucket import BucketCompression
 from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS, quotas_of, rates_of
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
@@ -20,18 +20,29 @@ MAX_LOADED_DOCUMENT_BYTES: Final = 20 << 10
 """A larger document is loaded separately when it is needed, which bounds the memory of a batch of buckets."""
 
 _KIND_OF: Final = {kind.value: kind for kind in DocumentKind}
-_SELECT: Final = f"""
+
+
+def _select(text: str, tenant_id: str = "bucket.tenant_id") -> str:
+    """Return the query for the visible buckets. `text` is the aggregate that gives the text of a kind of document."""
+    return f"""
     SELECT bucket.id, bucket.name, bucket.tenant_id, bucket.created_at, bucket.public_read, bucket.object_lock,
         bucket.generation, bucket.quota_bytes, bucket.quota_objects, bucket.profile, bucket.compression, bucket.term,
         (SELECT name FROM control_region WHERE id = bucket.region_id) AS region,
         (SELECT to_json(tenant) FROM (
-            SELECT name, {", ".join((*QUOTA_FIELDS, *RATE_FIELDS))} FROM control_tenant WHERE id = bucket.tenant_id
+            SELECT name, {", ".join((*QUOTA_FIELDS, *RATE_FIELDS))} FROM control_tenant WHERE id = {tenant_id}
         ) AS tenant) AS tenant,
         (SELECT json_object_agg(kind, text) FROM (
-            SELECT kind, min(text) FILTER (WHERE name = '' AND octet_length(text) <= {MAX_LOADED_DOCUMENT_BYTES})
-            FROM control_bucketdocument WHERE bucket_id = bucket.id GROUP BY kind
+            SELECT kind, {text} FROM control_bucketdocument WHERE bucket_id = bucket.id GROUP BY kind
         ) AS document (kind, text)) AS documents
     FROM control_bucket AS bucket WHERE state IN ({", ".join(repr(phase.value) for phase in VISIBLE)})
+    """
+
+
+_SELECT: Final = _select(f"min(text) FILTER (WHERE name = '' AND octet_length(text) <= {MAX_LOADED_DOCUMENT_BYTES})")
+_LIST: Final = f"""
+    {_select("NULL::text", "%(tenant_id)s")} AND bucket.tenant_id = %(tenant_id)s
+        AND starts_with(bucket.name, %(prefix)s) AND bucket.name > %(after)s
+    ORDER BY bucket.name LIMIT %(limit)s
 """
 _BY_NAME: Final = KeyedQuery("buckets", f"{_SELECT} AND bucket.name = wanted.key")
 _BY_ID: Final = KeyedQuery("buckets_by_id", f"{_SELECT} AND bucket.id = wanted.key::bigint")
@@ -60,13 +71,10 @@ def load_bucket_ids(tenant_ids: Sequence[str], region: str, *, prepare: bool = F
 
 
 def list_buckets(tenant_id: int, prefix: str, after: str, limit: int) -> list[BucketRecord]:
-    kinds = Prefetch("documents", BucketDocument.objects.only("bucket_id", "kind"))
-    rows = Bucket.objects.filter(tenant_id=tenant_id, state__in=VISIBLE).select_related("tenant", "region")
-    if prefix:
-        rows = rows.filter(name__startswith=prefix)
-    if after:
-        rows = rows.filter(name__gt=after)
-    return [bucket_record(row) for row in rows.prefetch_related(kinds).order_by("name")[:limit]]
+    """Return a page of the tenant's buckets in the order of their names. The records only name their documents."""
+    with connection.cursor() as cursor:
+        cursor.execute(_LIST, {"tenant_id": tenant_id, "prefix": prefix, "after": after, "limit": limit})
+        return [_loaded_record(row) for row in named_rows(cursor)]
 
 
 def bucket_record(row: Bucket, kinds: Iterable[str] | None = None) -> BucketRecord:

@@ -15,6 +15,12 @@ _prepared: Final[WeakKeyDictionary[Any, set[str] | None]] = WeakKeyDictionary()
 """The statements that each connection has prepared, or None if it shares its session through a pooler."""
 
 
+def named_rows(cursor: Any) -> list[SimpleNamespace]:
+    """Return the rows of a result, with their columns as attributes."""
+    names = [column.name for column in cursor.description]
+    return [SimpleNamespace(zip(names, row, strict=True)) for row in cursor.fetchall()]
+
+
 class KeyedQuery:
     """A query for the row whose key is the text `wanted.key`."""
 
@@ -36,8 +42,7 @@ class KeyedQuery:
         with connection.cursor() as cursor:
             is_prepared = prepare and "pool" in connection.settings_dict["OPTIONS"] and self._prepare(cursor)
             cursor.execute(f"EXECUTE {self._name} (%s)" if is_prepared else self._sql, [storable])
-            names = [column.name for column in cursor.description]
-            return {row[0]: SimpleNamespace(**dict(zip(names, row, strict=True))) for row in cursor.fetchall()}
+            return {row.key: row for row in named_rows(cursor)}
 
     def _prepare(self, cursor: Any) -> bool:
         session = connection.connection

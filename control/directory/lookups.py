@@ -58,7 +58,7 @@ from dataplane.contracts.seals import NamedKey
 from dataplane.contracts.tenant_limits import QuotaUsage, TenantShare
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault import VaultTransit
-from dataplane.errors import Conflict, MetadataUnavailable, NoSuchBucket
+from dataplane.errors import Conflict, MetadataUnavailable
 from dataplane.runtime.clock import uptime
 from dataplane.runtime.sized_cache import SizedCache
 
@@ -286,24 +286,21 @@ class DjangoDirectory:
             self._forget_bucket(name)
 
     async def delete_bucket(self, bucket: BucketRecord, *, actor: str) -> None:
-        def delete() -> None:
-            buckets.delete(_row_of(bucket), origin=AuditOrigin(actor), regional=self._regional)
-
-        try:
-            await self._writers.submit(delete)
-        finally:
-            self._forget_bucket(bucket.name)
+        await self._change(bucket, partial(buckets.delete, origin=AuditOrigin(actor), regional=self._regional))
 
     async def set_public_read(self, bucket: BucketRecord, *, allowed: bool, actor: str) -> BucketRecord:
         return await self._change(
-            bucket, lambda row: buckets.set_public_access(row, allowed=allowed, origin=AuditOrigin(actor))
+            bucket,
+            lambda row: bucket_record(buckets.set_public_access(row, allowed=allowed, origin=AuditOrigin(actor))),
         )
 
     async def require_changeable(self) -> None:
         await self._writers.submit(_reach_original)
 
     async def enable_object_lock(self, bucket: BucketRecord, *, actor: str) -> BucketRecord:
-        return await self._change(bucket, lambda row: buckets.enable_object_lock(row, origin=AuditOrigin(actor)))
+        return await self._change(
+            bucket, lambda row: bucket_record(buckets.enable_object_lock(row, origin=AuditOrigin(actor)))
+        )
 
     async def audit(
         self, bucket: BucketRecord, key: str, action: str, after: Mapping[str, object], *, actor: str
@@ -314,9 +311,9 @@ class DjangoDirectory:
 
         await self._writers.submit(record)
 
-    async def _change(self, bucket: BucketRecord, service: Callable[[Bucket], Bucket]) -> BucketRecord:
+    async def _change[R](self, bucket: BucketRecord, service: Callable[[Bucket], R]) -> R:
         try:
-            return await self._writers.submit(lambda: bucket_record(service(_row_of(bucket))))
+            return await self._writers.submit(service, _row_of(bucket))
         finally:
             self._forget_bucket(bucket.name)
 
@@ -515,7 +512,5 @@ def _reach_original() -> None:
 
 
 def _row_of(bucket: BucketRecord) -> Bucket:
-    row = Bucket.objects.filter(pk=bucket.id).first()
-    if row is None:
-        raise NoSuchBucket(bucket.name)
-    return row
+    """Return a reference for the services, which read the row when they lock it, or raise `NoSuchBucket`."""
+    return Bucket(pk=bucket.id, name=bucket.name)

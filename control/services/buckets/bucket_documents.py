@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from django.db import transaction
-from django.db.models.functions import Now
+from django.db import connection, transaction
 
 from control.models import Bucket, BucketDocument
 from control.services import audit
-from control.services.buckets import bucket_phases, public_access
+from control.services.buckets import bucket_phases, bucket_rows, public_access
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
@@ -17,6 +16,15 @@ from dataplane.errors import TooManyDocuments
 
 MAX_PER_KIND = 1000
 """The maximum number of documents of one kind per bucket, matching S3's limit for inventories and metrics."""
+
+_WHERE = "WHERE bucket_id = %(bucket_id)s AND kind = %(kind)s AND name = %(name)s"
+_READ = f"SELECT text FROM control_bucketdocument {_WHERE}"  # noqa: S608
+_DELETE = f"DELETE FROM control_bucketdocument {_WHERE}"  # noqa: S608
+_STORE = """
+    INSERT INTO control_bucketdocument (bucket_id, kind, name, text)
+    VALUES (%(bucket_id)s, %(kind)s, %(name)s, %(text)s)
+    ON CONFLICT (bucket_id, kind, name) DO UPDATE SET text = excluded.text, changed_at = excluded.changed_at
+"""
 
 
 def put(bucket: Bucket, kind: DocumentKind, text: str | None, *, name: str = "", origin: AuditOrigin) -> Bucket:
@@ -38,23 +46,16 @@ def change(
     """
     with transaction.atomic():
         row = bucket_phases.lock_bucket(bucket)
-        of_kind = BucketDocument.objects.filter(bucket=row, kind=kind)
-        existing = of_kind.filter(name=name).first()
-        before = None if existing is None else existing.text
+        before = get(row.pk, kind, name)
         text = new_text(before)
         if text == before:
             return row
-        if text is None:
-            of_kind.filter(name=name).delete()
-        else:
-            if existing is None and of_kind.count() >= MAX_PER_KIND:
-                raise TooManyDocuments(kind, MAX_PER_KIND)
-            BucketDocument.objects.update_or_create(
-                bucket=row, kind=kind, name=name, defaults={"text": text, "changed_at": Now()}
-            )
-        row.generation += 1
-        row.save(update_fields=["generation"])
-        public_access.assess(row)
+        if before is None and BucketDocument.objects.filter(bucket=row, kind=kind).count() >= MAX_PER_KIND:
+            raise TooManyDocuments(kind, MAX_PER_KIND)
+        with connection.cursor() as cursor:
+            parameters = {"bucket_id": row.pk, "kind": kind.value, "name": name, "text": text}
+            cursor.execute(_DELETE if text is None else _STORE, parameters)
+        public_access.record_change(row)
         label = f"{kind}/{name}" if name else kind.value
         audit.record(
             origin,
@@ -69,8 +70,8 @@ def change(
 
 
 def get(bucket_id: int, kind: DocumentKind, name: str = "") -> str | None:
-    rows = BucketDocument.objects.filter(bucket_id=bucket_id, kind=kind, name=name)
-    return rows.values_list("text", flat=True).first()
+    rows = bucket_rows.last_result(_READ, {"bucket_id": bucket_id, "kind": kind.value, "name": name})
+    return rows[0][0] if rows else None
 
 
 def page(bucket_id: int, kind: DocumentKind, after: str, limit: int) -> list[tuple[str, str]]:

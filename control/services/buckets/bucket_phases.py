@@ -23,7 +23,7 @@ from django.db.models.functions import Now
 from control.deployment import RegionalServices
 from control.models import Bucket, BucketPhase, BucketStandby, OutboxEntry, OutboxKind, PurgePhase, TenantPurge
 from control.services import audit
-from control.services.buckets import creation_rows
+from control.services.buckets import bucket_rows, creation_rows
 from control.services.invalidations import InvalidationKind, notify_nodes, publish_invalidation
 from control.services.names import reuse
 from control.services.origin import AuditOrigin
@@ -110,7 +110,7 @@ def make_ready(bucket: Bucket, *, regional: RegionalServices, versioned: bool = 
 
 def begin_delete(bucket: Bucket, *, origin: AuditOrigin) -> OutboxEntry:
     with transaction.atomic():
-        row = _locked(bucket.pk)
+        row = bucket_rows.lock(bucket.pk)
         if row is None:
             raise NoSuchBucket(bucket.name)
         if BucketStandby.objects.filter(bucket=row).exists():  # It may have versions that the bucket lacks.
@@ -131,7 +131,7 @@ def finish_delete(entry: OutboxEntry, *, regional: RegionalServices) -> bool:
     is_empty = regional.buckets.retire(entry.bucket_id)
     hit("control.bucket_retired")
     with transaction.atomic():
-        row = _locked(entry.bucket_id)
+        row = bucket_rows.lock(entry.bucket_id)
         if row is None:
             return True
         if is_empty:
@@ -152,7 +152,7 @@ def forget(row: Bucket, *, origin: AuditOrigin) -> None:
     if row.access_entries.exists():  # Cached principals hold these entries as grants on the bucket's name.
         publish_invalidation(InvalidationKind.TENANT, row.tenant_id)
     reuse.release_bucket(row, origin=origin)
-    row.delete()
+    bucket_rows.delete(row.pk)
 
 
 def resume_unfinished(origin: AuditOrigin) -> None:
@@ -164,15 +164,10 @@ def resume_unfinished(origin: AuditOrigin) -> None:
 
 def lock_bucket(bucket: Bucket) -> Bucket:
     """Lock and return the bucket's row for a configuration change. Raises `NoSuchBucket`."""
-    row = _locked(bucket.pk)
+    row = bucket_rows.lock(bucket.pk)
     if row is None or row.state == BucketPhase.CREATING:
         raise NoSuchBucket(bucket.name)
     return row
-
-
-def _locked(bucket_id: int) -> Bucket | None:
-    rows = Bucket.objects.select_for_update(of=("self",)).select_related("tenant", "region")
-    return rows.filter(pk=bucket_id).first()
 
 
 def _add_outbox_entry(kind: OutboxKind, bucket: Bucket, origin: AuditOrigin) -> OutboxEntry:

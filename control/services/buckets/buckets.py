@@ -14,7 +14,7 @@ from control.naming import validate_bucket_name, validate_new_bucket_name
 from control.services import audit
 from control.services.accounts import limits
 from control.services.accounts.limits import LimitChanges
-from control.services.buckets import bucket_phases, public_access
+from control.services.buckets import bucket_phases, bucket_rows, public_access
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from control.services.topology import erasure_profiles, regions
@@ -60,7 +60,7 @@ def create(
         raise InvalidArgument("region", region, f"this node serves the region {regional.region!r}. {advice}")
     regional.require(region)
     for _ in range(CLAIM_ATTEMPTS):
-        holder = Bucket.objects.select_related("tenant", "region").filter(name=name).first()
+        holder = bucket_rows.by_name(name)
         if holder is None:
             validate_new_bucket_name(name)
             try:
@@ -89,7 +89,7 @@ def create(
 
 def delete(bucket: Bucket, *, origin: AuditOrigin, regional: RegionalServices) -> None:
     """Delete an empty bucket. Concurrent deletions both succeed. Raises `BucketNotEmpty` or `NoSuchBucket`."""
-    row = Bucket.objects.select_related("tenant", "region").filter(pk=bucket.pk).first()
+    row = bucket_rows.by_id(bucket.pk)
     if row is None:
         raise NoSuchBucket(bucket.name)
     regional.require(row.region.name)
@@ -139,9 +139,7 @@ def _set(bucket: Bucket, changes: Mapping[str, Any], *, action: str, origin: Aud
         if before != changes:
             for field, value in changes.items():
                 setattr(row, field, value)
-            row.generation += 1
-            row.save(update_fields=[*changes, "generation"])
-            public_access.assess(row)
+            public_access.record_change(row, *changes)
             after = audit.snapshot(row, *changes)
             audit.record(origin, action, row.name, tenant=row.tenant.name, before=before, after=after)
             publish_invalidation(InvalidationKind.BUCKET, row.name)

@@ -145,10 +145,16 @@ def _public_by_settings(buckets: QuerySet[Bucket]) -> Iterator[int]:
         yield from _reassess(outdated[start : start + BATCH_SIZE])
 
 
-def assess(locked: Bucket) -> None:
-    """Store whether a bucket is public, in the transaction that has changed it."""
+def record_change(locked: Bucket, *fields: str) -> None:
+    """Save a bucket's changed fields under a new generation, in the transaction that has changed its settings."""
+    locked.generation += 1
+    assess(locked, *fields, "generation")
+
+
+def assess(locked: Bucket, *fields: str) -> None:
+    """Store whether a bucket is public, together with the given fields."""
     locked.assessed_generation, locked.assessed_public = locked.generation, bool(public_settings(locked))
-    locked.save(update_fields=["assessed_generation", "assessed_public"])
+    locked.save(update_fields=[*fields, "assessed_generation", "assessed_public"])
 
 
 def _reassess(ids: list[int]) -> list[int]:

@@ -8,12 +8,14 @@ from datetime import timedelta
 
 import pytest
 from django.db import DataError, connections
+from django.db.models import Model
+from django.db.models.deletion import get_candidate_relations_to_delete
 from django.db.models.functions import Now
 
 from control.deployment import RegionalServices
 from control.models import AuditEntry, Bucket, BucketDocument, BucketPhase, OutboxEntry, Region, Tenant
 from control.services.accounts import tenants
-from control.services.buckets import bucket_documents, bucket_phases, buckets, creation_rows, outbox
+from control.services.buckets import bucket_documents, bucket_phases, bucket_rows, buckets, creation_rows, outbox
 from control.services.buckets.bucket_documents import MAX_PER_KIND
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind, Versioning
@@ -418,3 +420,11 @@ def test_configurations_of_a_kind_are_bounded(life: Life) -> None:
         bucket_documents.put(bucket, kind, "one too many", name="new", origin=life.origin)
     bucket_documents.put(bucket, kind, "another text", name=names[0], origin=life.origin)
     assert BucketDocument.objects.count() == MAX_PER_KIND
+
+
+def test_a_deletion_covers_every_model_that_refers_to_a_bucket() -> None:
+    def dependents(model: type[Model]) -> set[type[Model]]:
+        return {each.related_model for each in get_candidate_relations_to_delete(model._meta)}
+
+    assert dependents(Bucket) == set(bucket_rows.DEPENDENTS)
+    assert not any(dependents(model) for model in bucket_rows.DEPENDENTS)
