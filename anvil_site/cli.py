@@ -150,6 +150,7 @@ def _run(given: list[str]) -> None:
         _drop_container_root(arguments)
     if needs_database(arguments) or info.opens_database:
         _inherit_node_options(arguments[0])
+        _choose_apps(info)
     if needs_database(arguments) or arguments[0] in _MEMBER_COMMANDS:
         _inherit_member_options()
     if not info.starts_node:
@@ -221,6 +222,14 @@ def _inherit_node_options(command: str) -> None:
         _exit(USAGE, error)
     os.environ.update(inherited.variables)
     sys.stderr.writelines(f"anvil: warning: {warning}\n" for warning in inherited.warnings)
+
+
+def _choose_apps(info: CommandInfo) -> None:
+    """Spare a command that only reads the Django apps of the console and the REST API."""
+    from anvil_durability.databases.database_urls import READ_ONLY_VARIABLE  # noqa: PLC0415
+
+    if info.read_only:
+        os.environ[READ_ONLY_VARIABLE] = "1"
 
 
 def _inherit_member_options() -> None:
@@ -369,7 +378,6 @@ def needs_database(arguments: Sequence[str]) -> bool:
 def _connect(command: str) -> None:
     from anvil_durability.databases.binaries import EmbeddedPostgresError  # noqa: PLC0415
     from anvil_durability.databases.configured_urls import urls_by_alias  # noqa: PLC0415
-    from anvil_durability.databases.database_urls import READ_ONLY_VARIABLE  # noqa: PLC0415
     from anvil_durability.databases.postgres import is_initialized  # noqa: PLC0415
     from anvil_durability.node_state.primary_store import find_layout  # noqa: PLC0415
     from anvil_durability.storage_layout import StorageError  # noqa: PLC0415
@@ -398,8 +406,6 @@ def _connect(command: str) -> None:
 
     if command == "repair_status" and given.embedded_database and not is_served:
         sys.stderr.write(f"anvil: No node runs on {layout.root}, so this is the last recorded state.\n")
-    if COMMAND_TABLE[command].read_only:
-        os.environ[READ_ONLY_VARIABLE] = "1"
 
     import django  # noqa: PLC0415
 

@@ -62,8 +62,6 @@ SHARED_OPTIONS: Final[Mapping[str, tuple[str, ...]]] = {
 }  # fmt: skip
 """The options that commands take from their node, each with the commands that another value would mislead."""
 
-_STATUS_COMMANDS: Final = ("cluster_status", "repair_status")
-"""Like read-only commands, these only warn of a conflict, because operators run them while they change an option."""
 _NAMES: Final = {option.variable: option.name for option in OPTIONS}
 
 
@@ -134,7 +132,8 @@ def inherit_node_options(command: str, environ: Mapping[str, str]) -> InheritedO
         # A stopped node may start with the command's value next, but it can never change its region.
         elif text != _text(options, variable) and (is_running or variable == "REGION") and _depends(command, variable):
             conflict = _describe_conflict(variable, _text(options, variable), recorded)
-            is_report = COMMAND_TABLE[command].read_only or command in _STATUS_COMMANDS
+            # Operators run reports while they change an option, so these only warn.
+            is_report = COMMAND_TABLE[command].read_only or command == "repair_status"
             (inherited.warnings if is_report and variable != "REGION" else problems).append(conflict)
     if is_running and command in _STORE_COMMANDS:
         problems += [*_store_problems(survey, recorded), *_cluster_secret_problems(options, layout, recorded)]

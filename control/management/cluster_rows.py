@@ -6,7 +6,7 @@ from dataclasses import asdict
 from typing import Any
 
 from control.embedded_database import ClusterDatabase
-from control.management.rows import region_row
+from control.management.region_rows import region_row
 from control.management.store_rows import database_row, lost_store_row
 from control.services.cluster_status import ClusterStatus, HealingProgress, NodeStatus
 from control.services.repair.protection import Protection

@@ -79,7 +79,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "cluster_rotate_ca": CommandInfo("cluster rotate-ca"),
     "cluster_rotate_secret": CommandInfo("cluster rotate-secret"),
     "cluster_set_tolerance": CommandInfo("cluster set-tolerance"),
-    "cluster_status": CommandInfo("cluster status", database=False, opens_database=True),
+    "cluster_status": CommandInfo("cluster status", database=False, opens_database=True, read_only=True),
     "cluster_token": CommandInfo("cluster token"),
     "config": CommandInfo("config", database=False),
     "credentials_create": CommandInfo("admin credentials create", target="--app-name"),

@@ -15,6 +15,25 @@ from control.statistics.number_format import seconds_text
 from dataplane.contracts.storage import StoreState
 from dataplane.shards.store.store_health import FaultReason
 
+STORE_COLUMNS = (
+    "number",
+    "region",
+    "node",
+    "state",
+    "read_only",
+    "weight",
+    "capacity_bytes",
+    "last_seen_at",
+    "store_id",
+    "fault",
+    "path",
+    "database",
+    "latency",
+    "busy",
+    "errors",
+    "drive_type",
+)
+
 
 class StoreHealth:
     """A source of store health that reads cluster membership and the embedded database's status only once."""
@@ -103,4 +122,22 @@ def database_row(database: EmbeddedDatabase | None) -> dict[str, Any] | None:
         ],
         "problems": list(database.problems),
         "notices": list(database.notices),
+    }
+
+
+def store_row(store: Store, health: StoreHealth | None = None) -> dict[str, Any]:
+    """Describe a store. When listing stores, pass the same `health` for all rows."""
+    return {
+        "number": store.number,
+        "region": store.region.name,
+        "node": store.node.node_id,
+        "state": store.state,
+        "read_only": store.read_only,
+        "weight": round(store.weight, 3),
+        "fixed_weight": store.fixed_weight,
+        "drive_type": store.drive_type or None,
+        "capacity_bytes": store.capacity_bytes,
+        "last_seen_at": store.last_seen_at,
+        "store_id": store.store_id,
+        **(health or StoreHealth()).fields(store),
     }

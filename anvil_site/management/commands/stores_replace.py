@@ -28,7 +28,7 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from anvil_durability.node_state.drive_replacement import DriveReplacementFailed, replace_drive
         from anvil_durability.node_state.stores import store_id_at
-        from control.management.rows import store_row
+        from control.management.store_rows import store_row
         from control.models import Store
         from control.services.topology import stores
         from control.services.topology.lost_stores import HEALTHY

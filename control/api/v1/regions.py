@@ -14,7 +14,7 @@ from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
 from control.api.strict_fields import StrictFieldsMixin
-from control.management.rows import region_row
+from control.management.region_rows import region_row
 from control.management.store_rows import StoreHealth
 from control.models import Cell, Node, Region, Store
 from control.services import region_removal, region_status

@@ -15,7 +15,7 @@ class Command(ControlCommand):
         parser.add_argument("--name", required=True)
 
     def run(self, **options: Any) -> None:
-        from control.management.rows import region_row
+        from control.management.region_rows import region_row
         from control.services import region_status
         from control.services.lookup import get_region
 

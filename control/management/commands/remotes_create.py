@@ -26,7 +26,7 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
-        from control.management.rows import remote_row
+        from control.management.destination_rows import remote_row
         from control.services.accounts import remotes
         from control.services.destination_health import remote_warnings
         from control.services.lookup import get_tenant_or_only

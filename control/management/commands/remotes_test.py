@@ -17,7 +17,7 @@ class Command(ControlCommand):
         parser.add_argument("--name", required=True)
 
     def run(self, **options: Any) -> None:
-        from control.management.rows import remote_row
+        from control.management.destination_rows import remote_row
         from control.services import destination_health
         from control.services.lookup import get_remote
 

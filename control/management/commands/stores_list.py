@@ -18,8 +18,7 @@ class Command(ControlCommand):
         parser.add_argument("--region", help="only this region's")
 
     def run(self, **options: Any) -> None:
-        from control.management.rows import STORE_COLUMNS, store_row
-        from control.management.store_rows import StoreHealth, performance_cells
+        from control.management.store_rows import STORE_COLUMNS, StoreHealth, performance_cells, store_row
         from control.models import Store
         from control.services.lookup import get_region
 

@@ -29,7 +29,7 @@ class Command(ControlCommand):
         )
 
     def run(self, **options: Any) -> None:
-        from control.management.rows import store_row
+        from control.management.store_rows import store_row
         from control.services.topology import stores
 
         store, origin = store_of(options), self.origin(options)

@@ -23,7 +23,7 @@ class Command(ControlCommand):
         choice.add_argument("--by-capacity", action="store_true", help="reset it to the capacity in TiB")
 
     def run(self, **options: Any) -> None:
-        from control.management.rows import store_row
+        from control.management.store_rows import store_row
         from control.services.topology import stores
 
         changed = stores.reweight(store_of(options), options["weight"], origin=self.origin(options))

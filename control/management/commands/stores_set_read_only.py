@@ -20,7 +20,7 @@ class Command(ControlCommand):
         choice.add_argument("--off", dest="read_only", action="store_false", help="take new shards again")
 
     def run(self, **options: Any) -> None:
-        from control.management.rows import store_row
+        from control.management.store_rows import store_row
         from control.services.topology import stores
 
         store = store_of(options)

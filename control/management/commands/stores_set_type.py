@@ -18,7 +18,7 @@ class Command(ControlCommand):
         parser.add_argument("--type", required=True, type=str.lower, choices=("ssd", "hdd", "auto"))
 
     def run(self, **options: Any) -> None:
-        from control.management.rows import store_row
+        from control.management.store_rows import store_row
         from control.services.topology import stores
 
         drive_type = "" if options["type"] == "auto" else options["type"]

@@ -17,7 +17,7 @@ class Command(ControlCommand):
         add_webhook(parser)
 
     def run(self, **options: Any) -> None:
-        from control.management.rows import webhook_row
+        from control.management.destination_rows import webhook_row
         from control.services.accounts import webhooks
 
         changed = webhooks.update(webhook_of(options), enabled=True, origin=self.origin(options))

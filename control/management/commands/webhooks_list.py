@@ -17,7 +17,7 @@ class Command(ControlCommand):
         add_limit(parser)
 
     def run(self, **options: Any) -> None:
-        from control.management.rows import WEBHOOK_COLUMNS, webhook_row
+        from control.management.destination_rows import WEBHOOK_COLUMNS, webhook_row
         from control.models import Webhook
         from control.services.lookup import get_tenant
 

@@ -21,7 +21,7 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
-        from control.management.rows import webhook_row
+        from control.management.destination_rows import webhook_row
         from control.services.accounts import webhooks
 
         changed = webhooks.update(

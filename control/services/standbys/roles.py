@@ -14,7 +14,7 @@ from datetime import timedelta
 from typing import Any, Final
 
 from django.db import transaction
-from django.db.models import BigIntegerField, Count, Func, Q, QuerySet, Sum, TextField
+from django.db.models import BigIntegerField, Count, Func, Q, Sum, TextField
 from django.db.models.functions import Cast, Concat, Now
 
 from control.global_copy.link import LINK
@@ -23,6 +23,7 @@ from control.services import audit
 from control.services.buckets import bucket_phases, regional_states
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
+from control.services.standbys.status import involving
 from control.services.topology import regions
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.contracts.standby import Role
@@ -47,10 +48,6 @@ class _Outdated(Exception):
 
 def standby_of(bucket: Bucket) -> BucketStandby | None:
     return getattr(bucket, "standby", None)
-
-
-def involving(region: str) -> QuerySet[BucketStandby]:
-    return BucketStandby.objects.filter(Q(region__name=region) | Q(bucket__region__name=region))
 
 
 def digest(region: str) -> dict[str, Any]:

@@ -6,12 +6,11 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import Final, NamedTuple
 
-from django.db.models import F, QuerySet
+from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
 from control.models import Bucket, BucketStandby, StandbyPhase
 from control.naming import first_names
-from control.services.standbys import roles
 from dataplane.contracts.standby import ItemKind, Role
 from dataplane.metadata.models import ReturnedVersionRow, StandbyChangeRow, StandbyContactRow, StandbyPairRow
 from dataplane.metadata.standby import pair_states
@@ -30,6 +29,10 @@ class StandbyStatus(NamedTuple):
     """One of `copying`, `following`, `returning`, `moving` and `dropping`, or "" if only other regions know."""
     behind_seconds: float | None = None
     problem: str = ""
+
+
+def involving(region: str) -> QuerySet[BucketStandby]:
+    return BucketStandby.objects.filter(Q(region__name=region) | Q(bucket__region__name=region))
 
 
 def describe(standbys: QuerySet[BucketStandby], region: str) -> list[StandbyStatus]:
@@ -51,11 +54,11 @@ def describe(standbys: QuerySet[BucketStandby], region: str) -> list[StandbyStat
 
 
 def longest_delay(region: str) -> float:
-    return max((each.behind_seconds or 0.0 for each in describe(roles.involving(region), region)), default=0.0)
+    return max((each.behind_seconds or 0.0 for each in describe(involving(region), region)), default=0.0)
 
 
 def problems(region: str) -> Iterator[str]:
-    found = describe(roles.involving(region), region)
+    found = describe(involving(region), region)
     if failing := [each for each in found if each.problem or (each.behind_seconds or 0) > LATE_SECONDS]:
         names = first_names(each.standby.bucket.name for each in failing)
         yield f"The standbys of these buckets fail or are far behind: {names}. See `anvil admin standbys list`."
