@@ -54,6 +54,19 @@ _IDS_BY_REGION: Final = KeyedQuery(
     ) AS buckets
     """,
 )
+_DOCUMENT: Final = KeyedQuery(
+    "documents",
+    """
+    SELECT text FROM control_bucketdocument
+    WHERE bucket_id = split_part(wanted.key, '/', 1)::bigint AND kind = split_part(wanted.key, '/', 2)
+        AND name = substring(wanted.key FROM '^[^/]*/[^/]*/(.*)')
+    """,
+)
+
+
+def load_documents(keys: Sequence[str], *, prepare: bool = False) -> dict[str, str]:
+    """Return the texts of the documents that exist, for keys of the form `BUCKET_ID/KIND/NAME`."""
+    return {key: row.text for key, row in _DOCUMENT.rows(keys, prepare=prepare).items()}
 
 
 def load_buckets(names: Sequence[str], *, prepare: bool = False) -> dict[str, BucketRecord]:

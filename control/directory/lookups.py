@@ -25,6 +25,7 @@ from control.directory.bucket_records import (
     load_bucket_ids,
     load_buckets,
     load_buckets_by_id,
+    load_documents,
 )
 from control.directory.identities import (
     is_administrator,
@@ -114,6 +115,7 @@ class DjangoDirectory:
         self._credential_loader = self._loader("credentials", load_credentials, key_ring, accountless_tenant)
         self._app_loader = self._loader("apps", load_apps, accountless_tenant)
         self._role_loader = self._loader("roles", load_roles, accountless_tenant)
+        self._document_loader = self._loader("documents", load_documents)
         self._load_administrator = partial(load_administrator, accountless_tenant=accountless_tenant)
         session_bytes = capacity_bytes // _SESSION_SHARE
         cache: Callable[..., LookupCache[Any]] = partial(
@@ -329,7 +331,8 @@ class DjangoDirectory:
         return None if found is None else found[1]
 
     async def read_document(self, bucket: BucketRecord, kind: DocumentKind, name: str = "") -> str | None:
-        return await self._readers.submit(bucket_documents.get, bucket.id, kind, name)
+        """Return the document from the database, because another worker may just have changed it."""
+        return await asyncio.shield(self._document_loader.start(f"{bucket.id}/{kind}/{name}"))
 
     async def list_documents(
         self, bucket: BucketRecord, kind: DocumentKind, *, after: str = "", limit: int = 100

@@ -88,6 +88,17 @@ async def test_misses_take_one_statement_each_and_share_them_after_a_failover(di
     assert await statements_for(directory, NAMES[:10]) == 2
 
 
+async def test_concurrent_reads_of_settings_share_statements_and_are_current(directory: DjangoDirectory) -> None:
+    bucket, kind = await directory.bucket(NAMES[0]), DocumentKind.METRICS
+    names = ["", "a", "a/b", "/", "two\nlines", "'\",{%s}\\"]
+    rows = [BucketDocument(bucket_id=bucket.id, kind=kind, name=name, text=f"text {name}") for name in names]
+    await in_thread(lambda: BucketDocument.objects.bulk_create(rows))  # No notice announces them.
+    with patch.object(CursorWrapper, "execute", autospec=True, side_effect=CursorWrapper.execute) as execute:
+        found = await asyncio.gather(*(directory.read_document(bucket, kind, name) for name in [*names, "b", "a\0"]))
+    assert found == [*(row.text for row in rows), None, None]
+    assert execute.call_count == 1
+
+
 async def test_a_bad_key_does_not_fail_the_others_in_its_batch(directory: DjangoDirectory) -> None:
     await in_thread(lambda: Credential.objects.filter(access_key=NAMES[0]).update(sealed_secret=bytes(40)))
     keys = [*NAMES[:2], "a\0b", "\udc80", "'\",{%s}\\", "NULL", ""]
