@@ -15,6 +15,8 @@ from typing import NamedTuple
 from gossip.core.metadata import MAX_EXTENSION_BYTES
 
 PROBE_BYTES = 128 << 10
+SMALL_PROBE_BYTES = PROBE_BYTES // 4
+"""The size that suffices while a path is fast. It still needs several jumbo frames."""
 GOOD_SECONDS = 0.025
 SLOW_SECONDS = 0.1
 """No probe, flush or scheduling delay below this counts as a fault, however fast the other machines are."""
@@ -59,6 +61,11 @@ class HealthReport:
     unlisted_seconds: float = 0.0
     """The worst probe on all other paths."""
 
+    @property
+    def has_slow_probe(self) -> bool:
+        """Whether any recent probe was slow. All members then probe their paths, so that these can be compared."""
+        return max([self.unlisted_seconds, *(path.worst_seconds for path in self.paths.values())]) >= SLOW_SECONDS
+
     def path_to(self, node_id: str) -> PathQuality:
         if (path := self.paths.get(path_key(node_id))) is not None:
             return path
@@ -70,6 +77,11 @@ class HealthReport:
 def probe_interval_factor(peers: int) -> float:
     """Return how much less often each path is probed, so that a node's probe traffic does not grow with the cluster."""
     return max(1.0, peers / _PEERS_AT_FULL_RATE)
+
+
+def is_doubtful(seconds: float, size: int) -> bool:
+    """Return whether a probe of the full size would be nearly slow at the speed of this transfer."""
+    return seconds * PROBE_BYTES / size >= SLOW_SECONDS / 2
 
 
 def path_key(node_id: str) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import time
 from collections.abc import Callable, Mapping
@@ -13,7 +14,7 @@ from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.cluster.health.database_ports import DatabasePorts
 from anvil_site.node.cluster.health.machine import MachineProbe
 from anvil_site.node.cluster.health.path_probe import PathProbe
-from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule
+from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule, turn_of
 from anvil_site.node.cluster.health.traffic import TrafficMeter
 from anvil_site.node.cluster.live_secrets import LiveSecrets
 from anvil_site.node.cluster.membership import to_peer
@@ -24,7 +25,7 @@ from dataplane.transport.peers.auth import PeerKeys
 from dataplane.transport.peers.link import PeerSession
 from gossip.agent import GossipAgent
 from gossip.health.impairment import Impairment
-from gossip.health.report import HealthReport, pack_report, path_key, unpack_report
+from gossip.health.report import HealthReport, pack_report, path_key, probe_interval_factor, unpack_report
 from gossip.health.verdict import MIN_NODES, Verdict, decide
 from gossip.view import MembershipView
 
@@ -51,6 +52,9 @@ class HealthMonitor:
         self._names: Mapping[str, str] = {}
         self._probes: dict[Peer, tuple[PathProbe, asyncio.Task[None]]] = {}
         self._is_changing = False
+        self._alarm = asyncio.Event()
+        """Set while any node reports a slow probe."""
+        self._ranks: Mapping[str, int] = {}
         self._traffic = TrafficMeter()
         self._verdict = Verdict()
         self._impairments: tuple[Impairment, ...] = ()
@@ -100,6 +104,11 @@ class HealthMonitor:
             for member in members
             if member.is_present and (report := unpack_report(extensions.get(member.node_id, b""))) is not None
         }
+        self._ranks = {node: rank for rank, node in enumerate(sorted(reports))}
+        if any(report.has_slow_probe for report in reports.values()):
+            self._alarm.set()
+        else:
+            self._alarm.clear()
         self._verdict = decide(self._verdict, reports, time.monotonic())
         impairments = tuple(
             replace(each, names=tuple(self._names.get(node, node) for node in each.nodes))
@@ -124,17 +133,33 @@ class HealthMonitor:
         schedule = ProbeSchedule()
         try:
             while True:
-                began = time.monotonic()
+                began, was_checked = time.monotonic(), False
                 try:
-                    database = self._database_ports.doubtful(self._names.get(probe.peer.node_id, ""), probe.peer)
-                    await probe.measure(thoroughly=self._is_changing, also_needs=database)
+                    was_checked = await self._check_or_probe(probe, schedule)
                 except Exception:  # A failed measurement must not stop gossip and the background jobs.
                     logger.exception("Cannot probe a node", extra={"node_id": probe.peer.node_id})
                 seconds = time.monotonic() - began
                 is_urgent = probe.is_changing or (self._is_changing and not probe.is_full)
-                await asyncio.sleep(schedule.pause_seconds(len(self._probes), seconds, is_urgent=is_urgent))
+                pause_seconds = schedule.pause_seconds(len(self._probes), seconds, is_urgent=is_urgent)
+                # An alarm ends the pause after a check, unless that would make many probes start together.
+                if was_checked and probe_interval_factor(len(self._probes)) == 1:
+                    with contextlib.suppress(TimeoutError):
+                        await asyncio.wait_for(self._alarm.wait(), pause_seconds)
+                else:
+                    await asyncio.sleep(pause_seconds)
         finally:
             probe.close()
+
+    async def _check_or_probe(self, probe: PathProbe, schedule: ProbeSchedule) -> bool:
+        """Take the path's next sample, and return whether a check was enough."""
+        node_id = probe.peer.node_id
+        database = self._database_ports.doubtful(self._names.get(node_id, ""), probe.peer)
+        turn = turn_of(self._ranks.get(self._node_id, 0), self._ranks.get(node_id, 0))
+        size = schedule.check_bytes(len(self._probes), turn, time.time())
+        if not (self._alarm.is_set() or self._is_changing or database) and await probe.check(size):
+            return True
+        await probe.measure(thoroughly=self._is_changing, also_needs=database)
+        return False
 
 
 def _log_changes(previous: tuple[Impairment, ...], current: tuple[Impairment, ...]) -> None:

@@ -1,6 +1,7 @@
 """Measures the path to one peer by sending it requests of many packets, which fail where heartbeats still pass.
 
 Real requests cannot judge a path: their duration also depends on size, drives and load, and an avoided path has none.
+While nothing suggests a fault, much smaller checks replace the probes. A check that is slow only calls for a probe.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from anvil_site.node.cluster.health.tcp_statistics import TcpStatistics, read_statistics
+from anvil_site.node.cluster.health.traffic import PeerTraffic
 from dataplane.contracts.storage import Peer
 from dataplane.tasks.waiting import cancel_and_wait
 from dataplane.transport.peers.client_streams import PeerStream
@@ -26,12 +28,12 @@ from gossip.health.report import (
     GOOD_SECONDS,
     PROBE_BYTES,
     SLOW_SECONDS,
+    SMALL_PROBE_BYTES,
     PathQuality,
+    is_doubtful,
     probe_interval_factor,
 )
 
-_SMALL_PROBE_BYTES = PROBE_BYTES // 4
-"""The size that suffices while a path is fast. It still needs several jumbo frames."""
 _TIMEOUT_SECONDS = 0.8
 _TIMEOUT_ROUND_TRIPS = 6
 _HANDSHAKE_SECONDS = 3.0
@@ -70,6 +72,10 @@ class PathProbe:
         self._stream: PeerStream | None = None
         self._samples = deque([_Sample(0.0)] * _WINDOW, maxlen=_WINDOW)
         self._is_doubtful = False
+        self._is_late = False
+        """Whether the probe or check in progress is slow already. The other nodes need not wait for its end."""
+        self._traffic = PeerTraffic()
+        self._round_trip_seconds = 0.0
         self._full_until = 0.0
         self._timeouts = 0
         self._timeout_seconds = _TIMEOUT_SECONDS
@@ -81,6 +87,7 @@ class PathProbe:
         is_lossy = self._lossy_probes >= _LOSSY_REPEATS
         seconds = max(repeated.seconds, _LOSS_SECONDS if is_lossy else 0.0)
         worst_seconds = max(max(each.seconds, _LOSS_SECONDS if each.is_lossy else 0.0) for each in self._samples)
+        worst_seconds = max(worst_seconds, SLOW_SECONDS if self._is_late else 0.0)
         return PathQuality(seconds, worst_seconds, is_distant=repeated.is_distant and not is_lossy)
 
     @property
@@ -119,13 +126,31 @@ class PathProbe:
             self._stream.abort()
         self._stream = None
 
+    async def check(self, size: int) -> bool:
+        """Send only `size` bytes if the path has been good. Return False if it needs a probe instead, or as well."""
+        stream = self._open_stream
+        is_good = self._samples[-1].seconds < GOOD_SECONDS and self.quality.worst_seconds < SLOW_SECONDS
+        if stream is None or self._is_doubtful or not is_good or not self._traffic.has_flowed_well(self.host):
+            return False
+        try:
+            sample = await self._send(stream, size)
+        except PeerFailed, OSError:
+            self.close()
+            return False
+        # The peer's kernel may delay the acknowledgment of a single packet, so only a larger check shows the speed.
+        allowed_seconds = self._round_trip_seconds + SLOW_SECONDS * size / PROBE_BYTES if size else GOOD_SECONDS
+        if not sample.timeouts and (sample.is_lossy or sample.seconds >= min(allowed_seconds, GOOD_SECONDS)):
+            return False
+        self._record(sample)
+        return True
+
     async def measure(self, *, thoroughly: bool, also_needs: Sequence[tuple[str, int]] = ()) -> None:
         """Send one probe. A peer whose kernel receives it has a good path, even if no process answers.
 
         `also_needs` has the addresses of another service of the peer. The path is blocked unless one of them accepts.
         """
         is_large = thoroughly or self._is_doubtful or self._samples[-1].seconds >= GOOD_SECONDS
-        size, self._is_doubtful = PROBE_BYTES if is_large else _SMALL_PROBE_BYTES, False
+        size, self._is_doubtful = PROBE_BYTES if is_large else SMALL_PROBE_BYTES, False
         try:
             if also_needs and not await self._accepts_any(also_needs):
                 self.close()
@@ -135,15 +160,24 @@ class PathProbe:
             sample = _NOT_CONNECTED if stream is None else await self._send(stream, size)
         except PeerFailed, OSError:
             self.close()
+            self._is_late = False
             return
-        self._is_doubtful = not is_large and sample.seconds * PROBE_BYTES / size >= SLOW_SECONDS / 2
+        self._is_doubtful = not is_large and is_doubtful(sample.seconds, size)
+        self._record(sample)
+
+    def _record(self, sample: _Sample) -> None:
+        self._is_late = False
         self._samples.append(sample)
         self._timeouts = self._timeouts + sample.timeouts if sample.timeouts else 0
 
+    @property
+    def _open_stream(self) -> PeerStream | None:
+        return self._stream if self._stream is not None and self._stream.open and not self._link.is_draining else None
+
     async def _connect(self) -> PeerStream | None:
         """Return the connection, or None if the network prevents one. Raises `PeerFailed` or OSError otherwise."""
-        if self._stream is not None and self._stream.open and not self._link.is_draining:
-            return self._stream
+        if (stream := self._open_stream) is not None:
+            return stream
         self.close()
         if not await self._accepts_any(self.peer.addresses):
             return None
@@ -189,7 +223,7 @@ class PathProbe:
         original = stream.transport.get_extra_info("socket")
         with socket.fromfd(original.fileno(), original.family, socket.SOCK_STREAM) as connection:
             self.host, before = connection.getpeername()[0], read_statistics(connection)
-            round_trip_seconds = before.min_round_trip_microseconds / 1e6
+            self._round_trip_seconds = round_trip_seconds = before.min_round_trip_microseconds / 1e6
             self._timeout_seconds = max(_TIMEOUT_SECONDS, _TIMEOUT_ROUND_TRIPS * round_trip_seconds)
             request = asyncio.create_task(stream.request(LENGTHS, {"names": []}, [bytes(size)]))
             try:
@@ -202,7 +236,7 @@ class PathProbe:
             self.close()
             if seconds < self._timeout_seconds:
                 raise PeerFailed("the peer has not answered, but the network is not the reason")
-            share = (after.acknowledged_bytes - before.acknowledged_bytes) / size
+            share = (after.acknowledged_bytes - before.acknowledged_bytes) / max(size, SMALL_PROBE_BYTES)
             timeouts = int(seconds / self._timeout_seconds)
             return _Sample(seconds / min(share, 1.0) if share > 1 / 32 else math.inf, timeouts=timeouts)
         is_lossless = after.retransmissions == before.retransmissions
@@ -219,6 +253,7 @@ class PathProbe:
         while True:
             await asyncio.wait([request], timeout=SLOW_SECONDS)
             after = read_statistics(connection)
-            is_late = after.network_seconds(before) >= _REPEATS * self._timeout_seconds
-            if request.done() or is_late or time.monotonic() >= deadline:
+            seconds = after.network_seconds(before)
+            self._is_late |= seconds >= SLOW_SECONDS
+            if request.done() or seconds >= _REPEATS * self._timeout_seconds or time.monotonic() >= deadline:
                 return after

@@ -16,12 +16,16 @@ _SOCK_DIAG_BY_FAMILY = 20
 _DUMP_REQUEST = 0x301
 _NLMSG_DONE = 3
 _INET_DIAG_INFO = 2
+_INET_DIAG_REQ_BYTECODE = 1
+_INET_DIAG_BC_D_COND = 8
 _ESTABLISHED = 1
 _HEADER = struct.Struct("=IHH8x")
 _REQUEST = struct.Struct("=BBBxI48x")
 _CONNECTION = struct.Struct("=8x16s16s4xQ20x")
 """The local address, the remote address and the cookie within `struct inet_diag_msg`."""
 _ATTRIBUTE = struct.Struct("=HH")
+_HOST_CONDITION = struct.Struct("=BBHBB2xi")
+"""A `struct inet_diag_bc_op`, followed by a `struct inet_diag_hostcond` without its address."""
 
 
 class TcpConnection(NamedTuple):
@@ -62,11 +66,11 @@ def read_statistics(connection: socket.socket) -> TcpStatistics:
     return _parse(connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size))
 
 
-def all_connections() -> dict[TcpConnection, TcpStatistics]:
-    """Return the connections of all processes. Raises OSError."""
+def all_connections(host: str = "") -> dict[TcpConnection, TcpStatistics]:
+    """Return the connections of all processes, or those with the remote IP address `host`. Raises OSError."""
     found = {}
     for family in (socket.AF_INET, socket.AF_INET6):
-        for message in _dump(family):
+        for message in _dump(family, _host_filter(host) if host else b""):
             local, remote, cookie = _CONNECTION.unpack_from(message)
             address = ipaddress.ip_address(remote[:4] if family == socket.AF_INET else remote)
             address = getattr(address, "ipv4_mapped", None) or address
@@ -80,8 +84,20 @@ def all_connections() -> dict[TcpConnection, TcpStatistics]:
     return found
 
 
-def _dump(family: int) -> Iterator[bytes]:
-    request = _REQUEST.pack(family, socket.IPPROTO_TCP, 1 << (_INET_DIAG_INFO - 1), 1 << _ESTABLISHED)
+def _host_filter(host: str) -> bytes:
+    """Return the attribute with which the kernel skips other hosts. It also matches an IPv4-mapped address."""
+    address = ipaddress.ip_address(host)
+    family, size = (
+        socket.AF_INET if address.version == 4 else socket.AF_INET6,
+        _HOST_CONDITION.size + len(address.packed),
+    )
+    # A jump to the end of the program accepts a connection, and one beyond the end rejects it.
+    condition = _HOST_CONDITION.pack(_INET_DIAG_BC_D_COND, size, size + 4, family, address.max_prefixlen, -1)
+    return _ATTRIBUTE.pack(_ATTRIBUTE.size + size, _INET_DIAG_REQ_BYTECODE) + condition + address.packed
+
+
+def _dump(family: int, attributes: bytes) -> Iterator[bytes]:
+    request = _REQUEST.pack(family, socket.IPPROTO_TCP, 1 << (_INET_DIAG_INFO - 1), 1 << _ESTABLISHED) + attributes
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as kernel:
         kernel.send(_HEADER.pack(_HEADER.size + len(request), _SOCK_DIAG_BY_FAMILY, _DUMP_REQUEST) + request)
         while True:

@@ -1,4 +1,4 @@
-"""Measures this machine's TCP traffic, which tells a full link from a faulty one."""
+"""Measures this machine's TCP traffic, which shows when a link needs probes, and tells a full one from a faulty one."""
 
 from __future__ import annotations
 
@@ -8,9 +8,33 @@ from collections import Counter, deque
 from collections.abc import Collection, Mapping
 
 from anvil_site.node.cluster.health.tcp_statistics import TcpConnection, TcpStatistics, all_connections
-from gossip.health.report import SLOW_SECONDS, PathQuality, with_shared_traffic
+from gossip.health.report import SLOW_SECONDS, SMALL_PROBE_BYTES, PathQuality, is_doubtful, with_shared_traffic
 
 _ROUNDS = 10
+_UNUSED = TcpStatistics(0, 0, 0, 0, 0, 0, 0, 0)
+
+
+class PeerTraffic:
+    """Watches the ordinary traffic to one peer. It cannot judge the path, but it shows when probes must do so."""
+
+    def __init__(self) -> None:
+        self._connections: Mapping[TcpConnection, TcpStatistics] = {}
+
+    def has_flowed_well(self, host: str) -> bool:
+        """Return whether the kernel reports no loss, stall or slow transfer to `host` since the last call."""
+        try:
+            previous, self._connections = self._connections, all_connections(host)
+        except OSError:
+            return False
+        return not any(_has_suffered(previous.get(key, _UNUSED), after) for key, after in self._connections.items())
+
+
+def _has_suffered(before: TcpStatistics, after: TcpStatistics) -> bool:
+    if after.timeouts or after.retransmissions != before.retransmissions:
+        return True
+    # The time of a few bytes is that of a round trip or a delayed acknowledgment, and says nothing about speed.
+    size = after.acknowledged_bytes - before.acknowledged_bytes
+    return size >= SMALL_PROBE_BYTES and is_doubtful(after.network_seconds(before), size)
 
 
 class TrafficMeter:

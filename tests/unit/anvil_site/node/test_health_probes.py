@@ -7,6 +7,7 @@ import os
 import socket
 from collections.abc import AsyncIterator
 from contextlib import ExitStack
+from itertools import pairwise, permutations
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -16,12 +17,14 @@ import pytest
 from anvil_durability.block_devices import IoCounters
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.cluster.health import machine, path_probe, traffic
-from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule
+from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule, turn_of
 from anvil_site.node.cluster.health.tcp_statistics import TcpConnection, TcpStatistics, all_connections
 from gossip.health.report import (
     FULL_BYTES_PER_SECOND,
+    GOOD_SECONDS,
     PROBE_BYTES,
     SLOW_SECONDS,
+    SMALL_PROBE_BYTES,
     HealthReport,
     PathQuality,
     pack_report,
@@ -184,13 +187,16 @@ class SimulatedPath:
 
     def __init__(self, probe: path_probe.PathProbe, monkeypatch: pytest.MonkeyPatch) -> None:
         self.probe = probe
-        self._microseconds = self._lost = 0
+        self.microseconds = self._lost = 0
+        self.traffic = TcpStatistics(0, 0, 0, 0, 0, 0, 0, 0)
+        """The statistics of another connection to the peer."""
+        monkeypatch.setattr(traffic, "all_connections", lambda host: {TcpConnection(host, 1, False): self.traffic})
         wait = probe._wait
 
         async def wait_and_replace(request: Any, connection: Any, before: TcpStatistics) -> TcpStatistics:
             await request
             return (await wait(request, connection, before))._replace(
-                busy_microseconds=before.busy_microseconds + self._microseconds,
+                busy_microseconds=before.busy_microseconds + self.microseconds,
                 receiver_limited_microseconds=before.receiver_limited_microseconds,
                 retransmissions=before.retransmissions + self._lost,
                 sent_packets=before.sent_packets + 100,
@@ -199,7 +205,7 @@ class SimulatedPath:
         monkeypatch.setattr(probe, "_wait", wait_and_replace)
 
     async def is_slow_after(self, probes: int, seconds: float = 0.0, lost_percent: int = 0) -> bool:
-        self._microseconds, self._lost = int(seconds * 1e6), lost_percent
+        self.microseconds, self._lost = int(seconds * 1e6), lost_percent
         for _ in range(probes):
             await self.probe.measure(thoroughly=True)
         return self.probe.quality.seconds >= SLOW_SECONDS
@@ -236,3 +242,66 @@ async def test_a_full_link_is_not_probed_in_a_hurry_and_outlasts_its_traffic(pat
     assert is_reported_as_full(probe.quality)
     assert not probe.is_changing
     assert not is_reported_as_full(PathQuality(math.inf, math.inf))
+
+
+def test_three_quiet_nodes_send_little_and_try_each_machine_with_a_full_frame_every_three_seconds() -> None:
+    schedules = {ends: ProbeSchedule() for ends in permutations(range(3), 2)}
+    sizes = [
+        {ends: schedule.check_bytes(2, turn_of(*ends), 1.5 * interval + 0.01) for ends, schedule in schedules.items()}
+        for interval in range(241)
+    ][1:]
+    assert sum(sum(each.values()) for each in sizes) / (1.5 * len(sizes)) < 7500
+    for earlier, later in pairwise(sizes):
+        assert {node for each in (earlier, later) for ends in each if each[ends] >= 9000 for node in ends} == {0, 1, 2}
+    assert all(max(each[ends] for each in sizes) == SMALL_PROBE_BYTES for ends in schedules)
+
+
+def test_the_kernel_lists_only_the_connections_of_one_host() -> None:
+    with ExitStack() as stack:
+        for host in ("127.0.84.1", "127.0.84.2"):
+            server = stack.enter_context(socket.create_server((host, 0)))
+            stack.enter_context(socket.create_connection(server.getsockname()))
+        assert {each.host for each in all_connections("127.0.84.1")} == {"127.0.84.1"}
+
+
+@pytest.mark.parametrize(
+    ("change", "is_enough"),
+    [
+        pytest.param({"acknowledged_bytes": 10 << 20, "busy_microseconds": 100_000}, True, id="fast transfer"),
+        pytest.param({"acknowledged_bytes": 100, "busy_microseconds": 40_000}, True, id="delayed acknowledgment"),
+        pytest.param({"acknowledged_bytes": 250_000, "busy_microseconds": 1_000_000}, False, id="slow transfer"),
+        pytest.param({"retransmissions": 1}, False, id="loss"),
+        pytest.param({"timeouts": 1}, False, id="stall"),
+    ],
+)
+async def test_a_check_is_enough_while_ordinary_traffic_flows_well(
+    path: SimulatedPath, change: dict[str, int], is_enough: bool
+) -> None:
+    assert not await path.is_slow_after(1)
+    assert await path.probe.check(0)
+    path.traffic = path.traffic._replace(**change)
+    assert await path.probe.check(0) == is_enough
+
+
+async def test_a_slow_check_calls_for_probes_and_does_not_count_against_the_path(path: SimulatedPath) -> None:
+    probe = path.probe
+    assert not await probe.check(0)  # Only a probe connects.
+    assert not await path.is_slow_after(1)
+    path.microseconds = 20_000
+    assert await probe.check(0)
+    assert not await probe.check(9000)
+    path.microseconds = 200_000
+    for _ in range(5):
+        assert not await probe.check(0)
+    assert probe.quality.seconds < GOOD_SECONDS
+
+
+async def test_probes_go_on_until_a_slow_one_has_expired(path: SimulatedPath) -> None:
+    assert not await path.is_slow_after(1, seconds=0.5)
+    assert not await path.is_slow_after(9)
+    report = unpack_report(pack_report(HealthReport({1: path.probe.quality})))
+    assert report is not None
+    assert report.has_slow_probe
+    assert not await path.probe.check(0)
+    assert not await path.is_slow_after(1)
+    assert await path.probe.check(0)
