@@ -48,6 +48,8 @@ _LOSS_SECONDS = 0.2
 """Linux's shortest retransmission timeout. TCP repairs a probe at once, but a lost small message waits this long."""
 _FULL_SECONDS = 20.0
 """The time for which a link still counts as full. It exceeds the time in which the window's probes are replaced."""
+_ENDED_BYTES_PER_SECOND = FULL_BYTES_PER_SECOND / 4
+"""The traffic below which the load of a full link has ended, and no longer explains a slow probe."""
 _DISTANT_ROUND_TRIPS = 5
 """TCP's slow start needs four round trips for a probe."""
 
@@ -77,6 +79,7 @@ class PathProbe:
         self._traffic = PeerTraffic()
         self._round_trip_seconds = 0.0
         self._full_until = 0.0
+        self._has_load = False
         self._timeouts = 0
         self._timeout_seconds = _TIMEOUT_SECONDS
         self._created_at = time.monotonic()
@@ -105,18 +108,24 @@ class PathProbe:
 
     @property
     def is_full(self) -> bool:
-        return time.monotonic() < self._full_until
+        return self._has_load and time.monotonic() < self._full_until
 
     def remember_fullness(self, quality: PathQuality, peers: int) -> PathQuality:
         """Return the quality with the traffic of a full link, until the probes that this traffic delayed have expired.
 
-        The end of a load or a dip in it would otherwise look like a fault. `quality` includes the present traffic.
+        A dip in the load would otherwise look like a fault. When the load ends, those probes are forgotten at once,
+        because they would hide a new fault of this link or another. `quality` includes the present traffic.
         """
         if quality.seconds == math.inf:
             self._full_until = 0.0
+        elif self.is_full and quality.bytes_per_second < _ENDED_BYTES_PER_SECOND:
+            self._has_load = False
+            self._forget_samples(keep=_REPEATS - 1)  # These followed the load, and are too few for a verdict.
+            return self.quality
         elif self.is_full or quality.seconds >= SLOW_SECONDS:
-            needed = FULL_BYTES_PER_SECOND / (2 if self.is_full else 1)
+            needed = FULL_BYTES_PER_SECOND / (2 if time.monotonic() < self._full_until else 1)
             if needed <= quality.bytes_per_second < math.inf:
+                self._has_load = True
                 self._full_until = time.monotonic() + _FULL_SECONDS * probe_interval_factor(peers)
         # Reports round down, so the threshold itself would not count.
         return quality._replace(bytes_per_second=2 * FULL_BYTES_PER_SECOND) if self.is_full else quality
@@ -170,6 +179,10 @@ class PathProbe:
         self._samples.append(sample)
         self._timeouts = self._timeouts + sample.timeouts if sample.timeouts else 0
 
+    def _forget_samples(self, keep: int = 0) -> None:
+        self._samples.extend([*[_Sample(0.0)] * _WINDOW, *list(self._samples)[_WINDOW - keep :]])
+        self._timeouts = 0
+
     @property
     def _open_stream(self) -> PeerStream | None:
         return self._stream if self._stream is not None and self._stream.open and not self._link.is_draining else None
@@ -183,8 +196,7 @@ class PathProbe:
             return None
         if self._samples[-1] is self._samples[-2] is _NOT_CONNECTED:
             # The outage has ended. A peer that has restarted must not count as blocked until its workers answer.
-            self._samples.extend([_Sample(0.0)] * _WINDOW)
-            self._timeouts = 0
+            self._forget_samples()
         async with asyncio.timeout(_HANDSHAKE_SECONDS), self._link.patience(LENGTHS):
             conversation = await self._link.start_conversation(LENGTHS, {"names": []}, (), None)
         self._stream = conversation.stream

@@ -239,9 +239,23 @@ async def test_a_full_link_is_not_probed_in_a_hurry_and_outlasts_its_traffic(pat
     assert not is_reported_as_full(probe.quality._replace(bytes_per_second=2e6))
     assert probe.is_changing
     assert is_reported_as_full(probe.quality._replace(bytes_per_second=4e6))
-    assert is_reported_as_full(probe.quality)
+    assert is_reported_as_full(probe.quality._replace(bytes_per_second=1e6))
     assert not probe.is_changing
     assert not is_reported_as_full(PathQuality(math.inf, math.inf))
+
+
+async def test_a_load_that_has_ended_neither_looks_like_a_fault_nor_hides_one(path: SimulatedPath) -> None:
+    def report(bytes_per_second: float) -> PathQuality:
+        return path.probe.remember_fullness(path.probe.quality._replace(bytes_per_second=bytes_per_second), 2)
+
+    assert await path.is_slow_after(10, seconds=0.5)
+    assert report(4e6).bytes_per_second >= FULL_BYTES_PER_SECOND
+    assert report(250_000).seconds == 0
+    assert await path.is_slow_after(1, seconds=0.5)
+    assert report(250_000) == PathQuality(0.5, 0.5, 250_000)
+    assert report(2e6).bytes_per_second >= FULL_BYTES_PER_SECOND  # The load has returned.
+    assert await path.is_slow_after(2)
+    assert report(0).worst_seconds == 0
 
 
 def test_three_quiet_nodes_send_little_and_try_each_machine_with_a_full_frame_every_three_seconds() -> None:
