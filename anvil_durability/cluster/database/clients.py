@@ -115,13 +115,13 @@ class EtcdClient:
         return contextlib.closing(EtcdClient(self._tls, lambda: [server], self.scope))
 
     def transact(
-        self, revisions: Mapping[str, int], changes: Mapping[str, str | None], prefixes: Sequence[str]
+        self, revisions: Mapping[str, int], changes: Mapping[str, str | None], keys: Sequence[str]
     ) -> tuple[bool, dict[str, EtcdValue]]:
         """Apply the changes if the keys have the given revisions, in one attempt. None deletes a key.
 
-        Return whether they were applied, and the resulting keys that start with one of the prefixes.
+        Return whether they were applied, and the resulting values of `keys`. A key that ends with a slash is a prefix.
         """
-        reads = [{"request_range": {"key": _encode(key), "range_end": _encode(key + "\x7f")}} for key in prefixes]
+        reads = [{"request_range": _range(key)} for key in keys]
         writes = [
             {"request_delete_range": {"key": _encode(key)}}
             if text is None
@@ -129,15 +129,15 @@ class EtcdClient:
             for key, text in changes.items()
         ]
         compare = [{"key": _encode(key), "target": "MOD", "mod_revision": number} for key, number in revisions.items()]
-        reply = self._call_or_move_on(
-            "kv/txn", compare=compare, success=writes + reads, failure=reads if compare else []
-        )
+        # Each server receives the whole request of a change. Nesting saves listing the reads for both outcomes.
+        change = [{"request_txn": {"compare": compare, "success": writes}}] if compare or writes else []
+        responses = self._call_or_move_on("kv/txn", success=[*change, *reads])["responses"]
         found = {
             _decode(each["key"]): _value(each)
-            for response in reply["responses"]
+            for response in responses
             for each in response.get("response_range", {}).get("kvs", ())
         }
-        return bool(reply.get("succeeded")), found
+        return not change or bool(responses[0]["response_txn"].get("succeeded")), found
 
     def watch(self, key: str) -> Generator[EtcdValue]:
         """Yield the key's new values from the first server, until that falls silent. Any thread may call this."""
@@ -250,6 +250,10 @@ def _members(response: dict[str, Any]) -> list[EtcdMember]:
         EtcdMember(each["ID"], each.get("name", ""), each["peerURLs"][0], each.get("isLearner", False))
         for each in response["members"]
     ]
+
+
+def _range(key: str) -> dict[str, str]:
+    return {"key": _encode(key), **({"range_end": _encode(key + "\x7f")} if key.endswith("/") else {})}
 
 
 def _value(entry: dict[str, Any]) -> EtcdValue:

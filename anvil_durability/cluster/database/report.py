@@ -63,16 +63,20 @@ class AgentReport:
     recent_position: int = 0
     """The WAL position that a standby or mirror must have reached to count as a copy."""
 
-    def encode(self) -> bytes:
+    def encode(self, previous: AgentReport | None = None) -> bytes:
+        """Return the report as one line. With `previous`, it has only the fields that differ."""
         fields = {name: getattr(self, name) for name in self.__dataclass_fields__}  # `asdict` would copy every value.
+        if previous is not None:
+            fields = {name: value for name, value in fields.items() if value != getattr(previous, name)}
         return json.dumps(fields, default=dataclasses.asdict).encode() + b"\n"
 
     @classmethod
-    def decode(cls, line: bytes) -> AgentReport:
-        """Parse a report, ignoring the fields of later versions. Raises ValueError."""
+    def decode(cls, line: bytes, previous: AgentReport | None = None) -> AgentReport:
+        """Parse a report or its changes since `previous`, ignoring the fields of later versions. Raises ValueError."""
         found = {name: value for name, value in json.loads(line).items() if name in cls.__dataclass_fields__}
-        found["hosts"] = tuple(Member(host["name"], host["address"], host["port"]) for host in found["hosts"])
-        return cls(**found)
+        if "hosts" in found:
+            found["hosts"] = tuple(Member(host["name"], host["address"], host["port"]) for host in found["hosts"])
+        return dataclasses.replace(previous or cls(), **found)
 
 
 def find_primary(reports: Mapping[Member, AgentReport], generation: int) -> Member | None:

@@ -29,6 +29,7 @@ from anvil_durability.cluster.database.routing.tunnel import (
     TlsContexts,
     TunnelServer,
     open_tunnel,
+    request_report,
 )
 from anvil_durability.cluster.database.state import SERVER_PORT, primary_url, socket_path, standby_url
 from anvil_durability.cluster.membership import Member
@@ -100,6 +101,20 @@ def test_large_values_arrive_intact(tunnel: Tunnel) -> None:
     value = os.urandom(16 << 20)
     with tunnel.connect() as connection:
         assert connection.execute("SELECT %b", [value], binary=True).fetchone() == (value,)
+
+
+async def test_a_report_is_repeated_in_full_only_for_those_who_ask_for_it(tunnel: Tunnel) -> None:
+    reader, writer = stream = await open_tunnel(TlsContexts(tunnel.files), tunnel.member, "report")
+    try:
+        tunnel.reports_primary = False
+        first = await request_report(stream)
+        tunnel.reports_primary = True
+        assert await request_report(stream, first) == replace(first, is_primary=True)
+        writer.write(b"changes\n\n")
+        assert await reader.readline() == b"{}\n"
+        assert await reader.readline() == tunnel.report().encode()
+    finally:
+        writer.transport.abort()
 
 
 @pytest.mark.long

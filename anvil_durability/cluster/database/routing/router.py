@@ -200,9 +200,11 @@ class Router:
             await self._pause()
             return
         stream = await open_tunnel(self._tls, member, "report")
+        report = None
         try:
             while member in self._members():
-                self._record(member, await request_report(stream))
+                report = await request_report(stream, report)
+                self._record(member, report)
                 await self._pause()
         finally:
             stream[1].transport.abort()

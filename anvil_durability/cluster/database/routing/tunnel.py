@@ -33,6 +33,8 @@ ReadState = tuple[int, int]
 TIMEOUT_SECONDS = 6.0
 CONNECTION_ERRORS = (OSError, EOFError, ValueError, RuntimeError)
 """uvloop raises RuntimeError for a write to a closed connection."""
+_CHANGES = b"changes\n"
+"""Asks for the changes since the last report. Versions before 0.5 answer with all fields."""
 _GATE_POLL_SECONDS = 0.05
 _GUEST_MS = 20_000
 """How long a guest may leave data unconfirmed. Keepalives pause meanwhile, so a cut would leave its locks in place."""
@@ -130,10 +132,11 @@ async def open_tunnel(tls: TlsContexts, member: Member, service: str, generation
     return reader, writer
 
 
-async def request_report(stream: Stream) -> AgentReport:
-    stream[1].write(b"\n")
+async def request_report(stream: Stream, previous: AgentReport | None = None) -> AgentReport:
+    """Return the agent's report. With the `previous` one of this stream, only the changes are transferred."""
+    stream[1].write(b"\n" if previous is None else _CHANGES)
     async with asyncio.timeout(TIMEOUT_SECONDS):
-        return AgentReport.decode(await stream[0].readline())
+        return AgentReport.decode(await stream[0].readline(), previous)
 
 
 def _keep_alive(writer: asyncio.StreamWriter) -> None:
@@ -212,8 +215,10 @@ class TunnelServer:
             await relay((reader, writer), agent)
         elif service == "report":
             writer.write(b"\n")
-            while await reader.readline():
-                writer.write(self.report().encode())
+            report = None
+            while line := await reader.readline():
+                previous, report = report, self.report()
+                writer.write(report.encode(previous if line == _CHANGES else None))
                 await writer.drain()
         elif request["generation"] != self.report().generation:
             return

@@ -70,6 +70,10 @@ def test_a_report_of_a_later_version_is_understood() -> None:
     assert AgentReport.decode(b'{"added": 1, ' + HEALTHY.encode()[1:]).hosts == (A, B, C)
 
 
+def test_a_full_report_of_an_earlier_version_replaces_the_previous_one() -> None:
+    assert AgentReport.decode(AgentReport().encode(), HEALTHY) == AgentReport.decode(AgentReport().encode())
+
+
 def test_the_connection_limit_is_raised_only_when_the_cluster_needs_it() -> None:
     def limit(current: int, members: int, used: int = 0) -> int:
         record = MembershipRecord("cluster", A, (A, B, C), "127.0.0.1", member_count=members)
