@@ -19,6 +19,17 @@ from dataplane.placement.policy import StripePolicy
 from dataplane.placement.tolerance import Tolerance, format_count
 
 _AUDITED = ("tolerated_nodes", "tolerated_drives")
+RECORD_FIELDS = (
+    "number",
+    "store_id",
+    "weight",
+    "read_only",
+    "fixed_type",
+    "detected_type",
+    "node__node_id",
+    "node__cell__name",
+)
+"""The fields that `record_of` reads. Every node polls the stores, and whole rows are several times larger."""
 
 
 def stripe_policy(
@@ -26,7 +37,7 @@ def stripe_policy(
 ) -> StripePolicy:
     """Return the policy for the region's active stores. The other arguments are options of the node."""
     rows = Store.objects.select_related("region", "node__cell").filter(region__name=region, state=StoreState.ACTIVE)
-    stores = list(rows.order_by("number"))
+    stores = list(rows.only(*RECORD_FIELDS, "region__tolerated_nodes", "region__tolerated_drives").order_by("number"))
     configured = configured_tolerance(stores[0].region) if stores else None
     return StripePolicy(
         tuple(map(record_of, stores)),

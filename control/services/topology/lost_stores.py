@@ -20,6 +20,20 @@ HEALTHY: Final = "ok"
 NODE_DOWN: Final = "node_down"
 UNSEEN: Final = "unseen"
 REASONS: Final = (*(reason.value for reason in FaultReason), NODE_DOWN, UNSEEN)
+LOSS_FIELDS: Final = (
+    "number",
+    "state",
+    "path",
+    "fault",
+    "fault_detail",
+    "fault_reported_at",
+    "last_seen_at",
+    "created_at",
+    "node__node_id",
+    "node__hostname",
+    "node__started_at",
+)
+"""The fields that `loss_of` reads."""
 
 _REPLACE = "If the drive has failed, mount an empty one at this path, or remove it (`anvil admin stores remove`)."
 _CONFIRM = "Then choose Replace on the console's Repair page, or run `anvil admin stores replace` with this path."
@@ -72,7 +86,7 @@ class LostStore:
 
 def find_lost(region: str) -> list[LostStore]:
     """Return the lost stores of the region by number, without those that were removed."""
-    rows = Store.objects.select_related("node").filter(region__name=region).order_by("number")
+    rows = Store.objects.select_related("node").only(*LOSS_FIELDS).filter(region__name=region).order_by("number")
     down = down_nodes()
     return [lost for row in rows if (lost := loss_of(row, down)) is not None]
 

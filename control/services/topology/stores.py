@@ -14,8 +14,8 @@ from control.models import Node, Region, Store
 from control.services import audit
 from control.services.lookup import get_region
 from control.services.origin import AuditOrigin
-from control.services.topology.failure_tolerance import current_policy, record_of
-from control.services.topology.lost_stores import recorded_loss
+from control.services.topology.failure_tolerance import RECORD_FIELDS, current_policy, record_of
+from control.services.topology.lost_stores import LOSS_FIELDS, recorded_loss
 from control.services.topology.nodes import weight_of
 from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
@@ -222,7 +222,8 @@ def conditions(region: str, *, grace_seconds: float) -> dict[int, StoreCondition
     """Return the state, availability and free space of each store in a region, using the database clock."""
     age = ExpressionWrapper(Now() - F("last_seen_at"), output_field=django_fields.DurationField())
     found = {}
-    for row in Store.objects.select_related("node__cell").filter(region__name=region).annotate(unseen=age):
+    rows = Store.objects.select_related("node__cell").filter(region__name=region).annotate(unseen=age)
+    for row in rows.only(*RECORD_FIELDS, *LOSS_FIELDS, "free_bytes", "capacity_bytes", "is_slow"):
         record = record_of(row)
         away = row.unseen is not None and row.unseen.total_seconds() > grace_seconds
         free_bytes = row.free_bytes if row.last_seen_at is not None and recorded_loss(row) is None else -1
