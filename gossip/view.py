@@ -72,6 +72,7 @@ def load_view(line: bytes) -> MembershipView:
                 each["is_recovering"],
                 each["is_accepted"],
                 tuple(each["names"]),
+                each.get("is_hung", False),
             )
             for each in document.get("impairments", ())
         )

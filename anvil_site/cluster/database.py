@@ -47,6 +47,7 @@ def main() -> None:
             workers=given.get("workers", 1),
         )
         agent.members = LatestView(layout)
+        agent.may_move_primary = given.get("may_move_primary", True)
         status = agent.run(socket.socket(fileno=given["listener"]))
     logging.shutdown()
     os._exit(status)  # The router's thread still runs.

@@ -106,6 +106,9 @@ class Options(SignInOptions):
         "A DNS name that resolves to the addresses of all nodes, as of a headless service; their port is that of "
         "CLUSTER_LISTEN_ADDR.",
     )
+    move_impaired_primary: bool = _option(
+        "MOVE_IMPAIRED_PRIMARY", kinds.BOOLEAN, "true", "If false, an impaired database primary is only reported."
+    )
     cluster_kubernetes_selector: str | None = _option(
         "CLUSTER_KUBERNETES_SELECTOR",
         kinds.TEXT,

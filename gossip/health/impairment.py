@@ -35,6 +35,8 @@ class Impairment:
     """Whether a distance counts as intended, because it is not new. Writes then use the nodes as usual."""
     names: tuple[str, ...] = ()
     """The names of the `nodes`."""
+    is_hung: bool = False
+    """Whether the drive has completed no flush for so long that load does not explain it."""
 
     @property
     def is_link(self) -> bool:

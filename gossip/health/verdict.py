@@ -34,6 +34,7 @@ FIRST_RECOVERY_SECONDS = 10.0
 MAX_RECOVERY_SECONDS = 600.0
 FORGET_SECONDS = 600.0
 """The time after a recovery from which a fault no longer counts as a relapse."""
+HUNG_SECONDS = 12.0
 ACCEPT_DISTANCE_SECONDS = 600.0
 FIRST_PROBES_SECONDS = 20.0
 """A distance that shows this soon after a node has appeared is part of the topology, and is accepted at once."""
@@ -90,8 +91,9 @@ def decide(previous: Verdict, reports: Mapping[str, HealthReport], now: float) -
             continue
         if cause is None and any((node,) in impairments for node in subject):
             continue
-        is_confirmed = _is_confirmed(history, now, needed_seconds)
-        impairments[subject] = Impairment(subject, history.cause, not (is_confirmed or is_accepted), is_accepted)
+        is_recovering = not (is_accepted or _is_confirmed(history, now, needed_seconds))
+        is_hung = cause is Cause.DRIVE and (reports[subject[0]].flush or Delay()).seconds >= HUNG_SECONDS
+        impairments[subject] = Impairment(subject, history.cause, is_recovering, is_accepted, is_hung=is_hung)
     return Verdict(tuple(impairments.values()), histories, measured_since)
 
 

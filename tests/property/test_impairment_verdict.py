@@ -174,3 +174,10 @@ def test_a_link_in_a_large_cluster_is_not_blamed_before_all_have_probed_its_ends
     verdict = decide(decide(Verdict(), reports, 0), reports, 7)
     assert not verdict.impairments
     assert [each.nodes for each in decide(verdict, reports, 8).impairments] == [("a", "b")]
+
+
+@pytest.mark.parametrize(("flush_seconds", "is_hung"), [(5.0, False), (15.0, True)])
+def test_only_a_long_stall_makes_a_drive_hung(flush_seconds: float, is_hung: bool) -> None:
+    reports = {**reports_of("abc"), "a": HealthReport(flush=Delay(flush_seconds))}
+    [impairment] = decide(decide(Verdict(), reports, 0), reports, 10).impairments
+    assert (impairment.cause, impairment.is_hung) == (Cause.DRIVE, is_hung)

@@ -87,6 +87,8 @@ class DatabaseAgent:
         """Create the agent. With a `hold_reason`, it reports that problem and runs neither etcd nor Patroni."""
         self.members: Callable[[], MembershipView | None] = lambda: None
         """Returns the steward's view, which names the impaired machines and links."""
+        self.may_move_primary = True
+        """Whether this node gives up the primary role when it is impaired."""
         self._stores = stores
         self._is_full = False
         self._has_asked_others = False
@@ -318,6 +320,7 @@ class DatabaseAgent:
                 self._sizes,
                 gate=self._gate,
                 members=self.members,
+                may_move_primary=self.may_move_primary,
             )
             self._host.failover.start(self._router.poll_now)
             self._router.on_change = self._host.failover.check_now

@@ -34,6 +34,9 @@ _ABSENT = EtcdValue()
 BETWEEN_DEPOSALS_SECONDS = 20.0
 """This is Patroni's own TTL. Sooner, a slow candidate could win with WAL positions from the previous election."""
 
+Handovers = Mapping[str, tuple[float, float]]
+"""For each cause, the time of the last handover and the seconds that must pass before the next."""
+
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Grant:
@@ -127,6 +130,10 @@ class GrantView:
     def reservation(self) -> Reservation:
         return Reservation(**self._document("timeline"))
 
+    @property
+    def handovers(self) -> Handovers:
+        return {cause: (moment, seconds) for cause, (moment, seconds) in self._document("handovers").items()}
+
     def corrected_history(self, node: str, timeline: int, position: int) -> list[Any] | None:
         """Return Patroni's history for a primary whose timeline begins at `position`, or None if it is correct.
 
@@ -208,6 +215,10 @@ class GrantStore:
 
     def record_history(self, history: list[Any]) -> None:
         self._change(("leader",), {"history": history})
+
+    def record_handovers(self, handovers: Handovers) -> None:
+        """Replace the record, unless another node has changed it since the last request."""
+        self._change(("handovers",), {"handovers": handovers})
 
     def renew(self, grant: Grant, history: list[Any] | None = None) -> bool:
         """Write the grant and any history, unless the grant or the leader has changed. Return whether it did.

@@ -67,6 +67,7 @@ class DatabaseHost:
         *,
         gate: GateState,
         members: Callable[[], MembershipView | None],
+        may_move_primary: bool,
     ) -> None:
         node, files = record.node, DatabaseFiles(layout)
         self.view = AgentReport()
@@ -113,7 +114,7 @@ class DatabaseHost:
         self._coordinator.patroni.headers["Authorization"] = PATRONI_AUTHORIZATION
         self._members, keys = members, self.failover.last_keys
         store = GrantStore(EtcdClient(tls, servers, scope))
-        self._handover = PrimaryHandover(servers, gate, self._patroni, store, self.failover)
+        self._handover = PrimaryHandover(servers, gate, self._patroni, store, self.failover, may_move=may_move_primary)
         etcd_handover = EtcdHandover(node.name, self._new_local_client(), self._etcd.program, keys)
         start_handovers(node.name, members, [self._handover, etcd_handover])
 

@@ -177,6 +177,7 @@ class MemberStorage(NodeStorage):
             "workers": self._options.workers,
             "planned_nodes": usable_resources(os.environ).planned_nodes,
             "old_binaries": str(self._options.embedded_database_old_binaries or ""),
+            "may_move_primary": self._options.move_impaired_primary,
             "is_standalone": self.database is not None,
             "listener": self._listener.fileno(),
             "log_level": self._options.log_level,

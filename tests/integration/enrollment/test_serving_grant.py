@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import math
 import shutil
 import subprocess
 import threading
@@ -11,7 +12,9 @@ import uuid
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import psycopg
 import pytest
@@ -25,7 +28,10 @@ from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.standby import GrantWatch, ReadCheck
 from anvil_durability.cluster.database.timelines import TimelineFiles
+from anvil_durability.cluster.database.upkeep import handover
 from anvil_durability.cluster.membership import Member
+from gossip.health.impairment import Cause, Impairment
+from gossip.view import MembershipView, MemberView, load_view
 from tests.support.cluster.tunnel import certify
 from tests.support.programs.local_cluster import free_port_block
 from tests.support.waiting import wait_until
@@ -433,3 +439,60 @@ def test_the_end_of_a_grant_wakes_a_resting_standby(cluster: Cluster, resting: R
     assert not woken.is_set()
     cluster.p.store.end_grant("P")
     assert woken.wait(60) and not watch.rest_seconds()
+
+
+@pytest.fixture
+def wall_clock(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give the handovers the cluster's clock. Their pauses take no time, but advance it."""
+
+    def sleep(seconds: float) -> None:
+        cluster.now += 20 * seconds
+
+    clock = SimpleNamespace(monotonic=lambda: cluster.now, time=lambda: cluster.now, sleep=sleep)
+    monkeypatch.setattr(handover, "time", clock)
+
+
+def gives_up(cluster: Cluster, node: Node, cause: Cause, *, is_hung: bool = False, may_move: bool = True) -> bool:
+    """Make `node` an impaired primary whose agent has just started, and return whether it stops its server."""
+    others = "PAB".replace(node.name, "")
+    cluster.elect(node, timeline=1)
+    cluster.record_standbys(node.name, others)
+    members = tuple(MemberView(name, "alive", 0, (), "", "", "", 1, 1, 1) for name in "PAB")
+    reason = Impairment((node.name,), cause, names=(node.name,), is_hung=is_hung)
+    view = load_view(MembershipView(members, impairments=(reason,), names={name: name for name in "PAB"}).dump())
+    hosts = [Member(name, "127.0.0.1", 1) for name in node.name + others]
+    failover, server = Mock(last_keys=GrantStore(cluster.client).read, leader_seconds=lambda: 60), Mock()
+    handover.PrimaryHandover(
+        lambda: hosts, GateState(math.inf, 1), server, GrantStore(cluster.client), failover, may_move=may_move
+    ).check(view, view.impairments[0])
+    return bool(server.interrupt.called)
+
+
+@pytest.mark.usefixtures("wall_clock")
+def test_load_that_follows_the_primary_moves_it_ever_less_often_in_the_whole_cluster(cluster: Cluster) -> None:
+    began = cluster.now
+    assert gives_up(cluster, cluster.p, Cause.DRIVE)
+    cluster.now = began + 299
+    assert not gives_up(cluster, cluster.a, Cause.DRIVE)
+    cluster.now = began + 300
+    assert gives_up(cluster, cluster.a, Cause.DRIVE)
+    cluster.now = began + 3000
+    assert not gives_up(cluster, cluster.b, Cause.DRIVE)
+    assert gives_up(cluster, cluster.b, Cause.DRIVE, is_hung=True)
+    assert gives_up(cluster, cluster.p, Cause.BLOCKED)
+    assert gives_up(cluster, cluster.a, Cause.SLOW)
+
+
+@pytest.mark.usefixtures("wall_clock")
+def test_a_handover_under_a_clock_that_was_far_ahead_neither_prevents_nor_frees_later_ones(cluster: Cluster) -> None:
+    cluster.now += 86400
+    assert gives_up(cluster, cluster.p, Cause.CPU)
+    cluster.now -= 86400
+    assert gives_up(cluster, cluster.a, Cause.CPU)
+    assert not gives_up(cluster, cluster.b, Cause.CPU)
+
+
+@pytest.mark.usefixtures("wall_clock")
+def test_a_primary_that_may_not_move_only_reports(cluster: Cluster, caplog: pytest.LogCaptureFixture) -> None:
+    assert not gives_up(cluster, cluster.p, Cause.BLOCKED, may_move=False)
+    assert "MOVE_IMPAIRED_PRIMARY is false" in caplog.text

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import signal
 import threading
 import time
@@ -15,7 +16,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from anvil_durability.cluster.database.clients import EtcdClient, ServiceError
 from anvil_durability.cluster.database.failover import Failover
-from anvil_durability.cluster.database.grants import BETWEEN_DEPOSALS_SECONDS, GrantStore, GrantView
+from anvil_durability.cluster.database.grants import BETWEEN_DEPOSALS_SECONDS, GrantStore, GrantView, Handovers
 from anvil_durability.cluster.database.patroni import PatroniServer
 from anvil_durability.cluster.database.program import Program
 from anvil_durability.cluster.database.routing.gate_state import GateState, now
@@ -40,6 +41,9 @@ _MIN_LEADER_SECONDS_BY_CAUSE = {Cause.BLOCKED: 0.0, Cause.DRIVE: BETWEEN_DEPOSAL
 _FIRST_WAIT_SECONDS = 30.0
 _WAIT_FACTORS = {Cause.BLOCKED: 1, Cause.SLOW: 2, Cause.DISTANT: 2, Cause.DRIVE: 10, Cause.CPU: 10}
 _MAX_WAIT_SECONDS = 3600.0
+_CLOCK_SKEW_SECONDS = 60.0
+_RECORD_ATTEMPTS = 10
+_LOG_SECONDS = 300.0
 _ETCD_RETRY_SECONDS = 10.0
 """etcd drops all writes while it tries to transfer its leadership, so attempts must not follow each other."""
 _ETCD_PAUSE_SECONDS = 3.0
@@ -73,20 +77,25 @@ def has_successor(name: str, view: MembershipView, keys: GrantView, database_nod
 
 
 class HandoverLimit:
-    """Spaces out a node's handovers. The wait grows for causes that the primary's own load may produce."""
+    """Spaces out handovers. The wait grows for causes that the primary's own load may produce."""
 
     def __init__(self) -> None:
-        self._last_at = float("-inf")
-        self._waits: dict[Cause, float] = {}
+        self.handovers: Handovers = {}
+
+    def merge(self, others: Handovers, moment: float) -> None:
+        """Count the handovers of other nodes too, except those recorded by a clock that was far ahead."""
+        oldest_first = sorted([*self.handovers.items(), *others.items()], key=lambda entry: entry[1])
+        self.handovers = {cause: last for cause, last in oldest_first if last[0] <= moment + _CLOCK_SKEW_SECONDS}
 
     def admit(self, cause: Cause, moment: float) -> bool:
         """Return whether a handover may begin, and count it if so."""
-        if moment - self._last_at >= 2 * _MAX_WAIT_SECONDS:
-            self._waits.clear()
-        if moment - self._last_at < (wait_seconds := self._waits.get(cause, _FIRST_WAIT_SECONDS)):
+        ages = {name: moment - last_at for name, (last_at, _) in self.handovers.items()}
+        age = ages.get(cause, math.inf)
+        wait_seconds = self.handovers[cause][1] if age < 2 * _MAX_WAIT_SECONDS else _FIRST_WAIT_SECONDS
+        if age < wait_seconds or min(ages.values(), default=math.inf) < _FIRST_WAIT_SECONDS:
             return False
-        self._last_at = moment
-        self._waits[cause] = min(_WAIT_FACTORS[cause] * wait_seconds, _MAX_WAIT_SECONDS)
+        next_seconds = min(_WAIT_FACTORS[cause] * wait_seconds, _MAX_WAIT_SECONDS)
+        self.handovers = {**self.handovers, cause: (moment, next_seconds)}
         return True
 
 
@@ -100,8 +109,11 @@ class PrimaryHandover:
         patroni: PatroniServer,
         store: GrantStore,
         failover: Failover,
+        *,
+        may_move: bool = True,
     ) -> None:
-        """`hosts` returns the database nodes, starting with this one."""
+        """`hosts` returns the database nodes, starting with this one. Without `may_move`, the primary only logs."""
+        self._may_move = may_move
         self._name = hosts()[0].name
         self._hosts = hosts
         self._gate = gate
@@ -109,7 +121,11 @@ class PrimaryHandover:
         self._store = store
         self._failover = failover
         self._resume_at = 0.0
-        self._limit = HandoverLimit()
+        self._cluster_limit = HandoverLimit()
+        """The limit for faults that may follow the primary. etcd keeps it, with wall-clock times."""
+        self._own_limit = HandoverLimit()
+        """The limit for faults that stop the primary for good, which an earlier fault elsewhere must not prolong."""
+        self._log_at = 0.0
         self._lock = threading.Lock()
         self._began_at: float | None = None
 
@@ -138,7 +154,7 @@ class PrimaryHandover:
             if self._gate.is_suspended or not has_successor(self._name, view, keys, names):
                 return
             # Without a term, the keys may be outdated. A new leader must also serve before it can be deposed.
-            if not self._gate.leader_revision or not self._limit.admit(reason.cause, time.monotonic()):
+            if not self._gate.leader_revision or not self._admit(reason, keys):
                 return
             self._resume_at = time.monotonic() + _ELECTION_SECONDS
             self._began_at, self._gate.is_suspended = time.monotonic(), True
@@ -154,6 +170,32 @@ class PrimaryHandover:
                 break
         logger.warning("Gave up the primary role", extra={"reason": str(reason)})
         self._await_election()
+        if self._cluster_limit.handovers:
+            self._record_handover()
+
+    def _admit(self, reason: Impairment, keys: GrantView) -> bool:
+        if not self._may_move:
+            is_admitted = False
+        elif reason.cause is Cause.BLOCKED or reason.is_hung:
+            is_admitted = self._own_limit.admit(reason.cause, time.monotonic())
+        else:
+            self._cluster_limit.merge(keys.handovers, time.time())
+            is_admitted = self._cluster_limit.admit(reason.cause, time.time())
+        if not is_admitted and time.monotonic() >= self._log_at:
+            self._log_at = time.monotonic() + _LOG_SECONDS
+            why = "it has moved recently" if self._may_move else "MOVE_IMPAIRED_PRIMARY is false"
+            logger.warning("The impaired primary stays, because %s", why, extra={"reason": str(reason)})
+        return is_admitted
+
+    def _record_handover(self) -> None:
+        """Tell the other nodes. This follows the election, which must not wait for an impaired node's requests."""
+        for _ in range(_RECORD_ATTEMPTS):
+            with contextlib.suppress(ServiceError):
+                self._cluster_limit.merge(recorded := self._store.read().handovers, time.time())
+                if recorded == self._cluster_limit.handovers:
+                    return
+                self._store.record_handovers(self._cluster_limit.handovers)
+            time.sleep(_CHECK_SECONDS)
 
     def _await_election(self) -> None:
         """Let the node resume soon after the election, because the winner may need it as a standby to serve at all."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+from itertools import chain, repeat
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -36,7 +37,7 @@ def keys_of(standbys: str, leader: str = "a") -> GrantView:
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Mock:
     clock = Mock(return_value=100.0)
-    monkeypatch.setattr(handover, "time", Mock(monotonic=clock))
+    monkeypatch.setattr(handover, "time", Mock(monotonic=clock, time=clock))
     return clock
 
 
@@ -74,7 +75,7 @@ def test_a_new_primary_stays_at_first_and_returns_as_a_standby_after_the_electio
     gate, view = GateState(math.inf, 1), view_of("a", cause=Cause.CPU)
     hosts = Mock(return_value=[SimpleNamespace(name=name) for name in "abc"])
     failover = Mock(last_keys=lambda: keys_of("b,c"), leader_seconds=Mock(side_effect=[5, 60]))
-    store = Mock(read=Mock(side_effect=[keys_of("b,c"), ServiceError("timed out"), keys_of("", "b")]))
+    store = Mock(read=Mock(side_effect=chain([keys_of("b,c"), ServiceError("timed out")], repeat(keys_of("", "b")))))
     primary = handover.PrimaryHandover(hosts, gate, Mock(), store, failover)
     primary.check(view, view.impairments[0])
     assert gate.is_open()
