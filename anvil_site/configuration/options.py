@@ -218,8 +218,8 @@ class Options(SignInOptions):
         kinds.size(1 << 20, 1 << 40),
         "256MiB",
         "Memory of each worker for request and response bodies: about one segment for each upload, two for each "
-        "download. Transfers beyond it wait for some seconds, then get 503 SlowDown. The default is lower "
-        "under a small memory limit.",
+        "download. Transfers beyond it wait for some seconds, then get 503 SlowDown. Batches of segments take "
+        "up to as much again. The default is lower on a machine with little memory.",
         unit="bytes",
     )
     header_timeout_seconds: float = _option(

@@ -24,6 +24,8 @@ _OTHER_PROCESSES_BYTES: Final = 200 * MIB
 """The memory of the supervisor, the steward and PostgreSQL's processes."""
 _IDLE_WORKER_BYTES: Final = 80 * MIB
 _BUSY_WORKER_BYTES: Final = 300 * MIB
+_UNLIMITED_SHARE: Final = 16
+"""The workers of a node without a memory limit admit transfers into 1/`_UNLIMITED_SHARE` of the machine's memory."""
 SMALL_BELOW_BYTES: Final = 512 * MIB
 """The memory limit below which a node saves memory at the cost of speed."""
 SMALLEST_BYTES: Final = 384 * MIB
@@ -83,11 +85,15 @@ class Resources:
         return {"shared_buffers": f"{size}MB", "maintenance_work_mem": f"{max(min(64, size), size // 8)}MB"}
 
     def transfer_memory(self, workers: int, default_bytes: int, least_bytes: int) -> int:
-        """Return TRANSFER_MEMORY. Half of a worker's share remains for its other work, commands and the page cache."""
-        if not self.memory_bytes:
-            return default_bytes
-        share = (self._for_workers // workers - _IDLE_WORKER_BYTES) // 2 // MIB * MIB
-        return min(default_bytes, max(share, least_bytes, (12 if self.is_small else 32) * MIB))
+        """Return TRANSFER_MEMORY. A worker's batches take as much again.
+
+        Without a limit, the machine may be shared with other nodes and programs, so a node plans with a small part.
+        """
+        if self.memory_bytes:
+            share = (self._for_workers // workers - _IDLE_WORKER_BYTES) // 2
+        else:
+            share = max(self._usable_bytes // _UNLIMITED_SHARE // workers, 64 * MIB)
+        return min(default_bytes, max(share // MIB * MIB, least_bytes, (12 if self.is_small else 32) * MIB))
 
     def cache_memory(self, workers: int) -> int:
         """Return the most memory that a worker may fill with cached buckets, keys and parsed documents."""

@@ -6,7 +6,7 @@ import logging
 import os
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Protocol
@@ -56,12 +56,13 @@ from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.objects.reader import ObjectReader
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore, WriteCheck, writable
+from dataplane.runtime.batch_memory import BatchMemory, MemoryShares
 from dataplane.shards.reading.fragments import OnDamage
-from dataplane.shards.reading.reader import ReadSettings, ShardReader
+from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.writing.format_gate import FormatGate
 from dataplane.shards.writing.store_selection import WriteSettings, minimum_redundancy
-from dataplane.shards.writing.writer import COPIES_OF_A_SEGMENT, ShardWriter
+from dataplane.shards.writing.writer import ShardWriter
 from dataplane.tiers.retries import FAIL_FAST, RetryLimits
 from dataplane.tiers.store import TierStore
 from dataplane.transport.base import BatchTransport
@@ -150,11 +151,10 @@ async def _open_engine(
     watch = _store_states(options, transport)
     repairs = RepairQueue(RepairRows(metadata.pool))
     envelope = Envelope(KeyRing(*options.secret_keys))
-    writer = _shard_writer(options, transport, envelope)
+    writer = _shard_writer(options, transport, envelope, is_standalone=region is None)
     allow_native_coder(options.native_reads)
     tiers = TierStore(metadata.reads, KeyRing(*options.secret_keys), tier_retries)
-    own_files, settings = own_stores if options.native_reads else None, _read_settings(options)
-    reader = ShardReader(transport, envelope, settings, own_files=own_files, on_damage=_on_damage(repairs), tiers=tiers)
+    reader = _shard_reader(writer, envelope, own_stores if options.native_reads else None, repairs, tiers)
     require_space, confirm_commit = _write_checks(options, node, own_stores, writer, metadata.pool)
     objects = ObjectStore(
         metadata,
@@ -177,7 +177,7 @@ async def _open_engine(
             objects,
             watch,
             partial(_set_peers, region, watch),
-            lambda: objects.is_reading or writer.memory.used_bytes > 0,
+            lambda: objects.is_reading or writer.is_writing,
             secrets,
             reader,
             writer,
@@ -235,28 +235,30 @@ def _content_keys(options: Options) -> ContentKeys:
     return ContentKeys(KeyRing(*options.secret_keys), gate.is_open if options.encrypt_at_rest else None)
 
 
-def _shard_writer(options: Options, transport: BatchTransport, envelope: Envelope) -> ShardWriter:
-    return ShardWriter(
-        transport,
-        envelope if options.encrypt_at_rest else None,
-        write_settings(options),
+def _shard_writer(
+    options: Options, transport: BatchTransport, envelope: Envelope, *, is_standalone: bool
+) -> ShardWriter:
+    settings = write_settings(options)
+    memory = BatchMemory(settings.memory.standalone_batch_bytes if is_standalone else settings.memory.batch_bytes)
+    return ShardWriter(transport, envelope if options.encrypt_at_rest else None, settings, memory)
+
+
+def _shard_reader(
+    writer: ShardWriter, envelope: Envelope, own_files: LocalTransport | None, repairs: RepairQueue, tiers: TierStore
+) -> ShardReader:
+    """Return a reader that shares the writer's stores and its memory for batches."""
+    on_damage, memory = _on_damage(repairs), writer.batch_memory.shared
+    return ShardReader(
+        writer.transport, envelope, own_files=own_files, on_damage=on_damage, tiers=tiers, batch_memory=memory
     )
 
 
 def write_settings(options: Options) -> WriteSettings:
-    settings = WriteSettings(
+    return WriteSettings(
         segment_bytes=options.segment_bytes,
         floor_profile=options.min_profile,
+        memory=MemoryShares(options.transfer_memory_bytes),
     )
-    if not usable_resources(os.environ).is_small:
-        return settings
-    segment = options.segment_bytes
-    return replace(settings, max_bytes_in_flight=2 * COPIES_OF_A_SEGMENT * segment, max_batched_bytes=2 * segment)
-
-
-def _read_settings(options: Options) -> ReadSettings:
-    is_small = usable_resources(os.environ).is_small
-    return ReadSettings(max_bytes_in_flight=4 * options.segment_bytes) if is_small else ReadSettings()
 
 
 def tenant_share_lookup(region: str) -> ShareOf:

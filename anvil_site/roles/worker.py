@@ -194,7 +194,7 @@ async def serve(
         refusal = _api(options, node, health, gateway.refuse, gateway.refuse, own=None)
         servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, refusal), tls, node=node)
         if (cluster_fd := arguments.cluster_fd) is not None:
-            peers = peer_application(engine.secrets, node, engine.own_stores)
+            peers = peer_application(engine.secrets, node, engine.own_stores, options.transfer_memory_bytes)
             peers.is_removed = lambda node_id: node_id in membership.removed
             peers.serve_calls(node_calls.serve)
             servers.add(peers, cluster_fd, protocol=peer_protocol(limits, cluster_fd, peers))

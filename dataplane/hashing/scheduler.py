@@ -17,8 +17,6 @@ from dataplane.hashing.lanes import LANES, LaneHash
 
 MAX_BACKLOG_PIECES = 5
 """The maximum number of unhashed pieces of one upload."""
-MAX_BACKLOG_BYTES = 16 << 20
-"""The total size of all unhashed pieces from which each upload may have only one."""
 
 
 @dataclass(eq=False, slots=True)
@@ -39,8 +37,10 @@ class _Backlog:
 class LaneScheduler:
     """Schedules the hashes of one algorithm on one event loop, with one round running at a time."""
 
-    def __init__(self, pool: Executor) -> None:
+    def __init__(self, pool: Executor, max_bytes: int) -> None:
+        """`max_bytes` is the total size of all unhashed pieces from which each upload may have only one."""
         self._pool = pool
+        self._max_bytes = max_bytes
         self._backlogs: dict[LaneHash, _Backlog] = {}
         self._ready: dict[_Backlog, None] = {}
         """The backlogs that have pieces, starting with the one that has waited longest."""
@@ -50,7 +50,7 @@ class LaneScheduler:
     async def add(self, lane_hash: LaneHash, piece: bytes) -> None:
         """Queue a piece, after waiting for room if necessary. Call `remove` when the upload has ended."""
         backlog = self._backlogs.get(lane_hash) or self._backlogs.setdefault(lane_hash, _Backlog(lane_hash))
-        while len(backlog.pieces) >= (MAX_BACKLOG_PIECES if self._total_bytes < MAX_BACKLOG_BYTES else 1):
+        while len(backlog.pieces) >= (MAX_BACKLOG_PIECES if self._total_bytes < self._max_bytes else 1):
             await self._wait_for_round(backlog)
         backlog.pieces.append(piece)
         self._ready[backlog] = None
@@ -83,7 +83,7 @@ class LaneScheduler:
     def _start_if_due(self) -> None:
         if self._running or not self._ready:
             return
-        full = len(self._ready) >= min(LANES, len(self._backlogs)) or self._total_bytes >= MAX_BACKLOG_BYTES
+        full = len(self._ready) >= min(LANES, len(self._backlogs)) or self._total_bytes >= self._max_bytes
         if not full and not any(backlog.urgent for backlog in self._ready):
             return
         length = len(next(iter(self._ready)).pieces[0])

@@ -66,7 +66,8 @@ class Ingest:
         self._digest_pool = digest_pool
         self._settings = settings
         self._segment_bytes = shards.settings.segment_bytes
-        self._schedulers = {name: LaneScheduler(digest_pool) for name in ALGORITHMS} if settings.native_hashes else None
+        schedulers = {name: LaneScheduler(digest_pool, shards.settings.memory.hashing_bytes) for name in ALGORITHMS}
+        self._schedulers = schedulers if settings.native_hashes else None
 
     async def take(
         self,

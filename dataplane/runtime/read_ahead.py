@@ -7,12 +7,16 @@ import time
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from itertools import islice
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
+
+from dataplane.runtime.batch_memory import BatchAccount
 
 FIRST_SPAN_SEGMENTS = 2
 """The size of a span while the speed of its source is unknown. It is small because it delays the first byte."""
 SPAN_SECONDS = 1.0
 """The target duration of a span. On a slow network or drive, spans shrink so that they do not run into timeouts."""
+MIN_CONCURRENT_SPANS = 2
+"""The number of full spans that should fit into the memory for reads."""
 
 Segment = TypeVar("Segment")
 Result = TypeVar("Result")
@@ -30,17 +34,22 @@ class SpanSizer:
     async def measure(self, read: Callable[[Sequence[Segment]], Awaitable[Result]], span: Sequence[Segment]) -> Result:
         began = time.monotonic()
         result = await read(span)
-        affordable = int(len(span) * SPAN_SECONDS / max(time.monotonic() - began, 1e-6))
-        self.segments, self.is_settled = max(1, min(affordable, self._max_segments)), True
+        self.segments, self.is_settled = _affordable(len(span), began, self._max_segments), True
         return result
+
+
+class _Span[Segment, Result](NamedTuple):
+    segments: Sequence[Segment]
+    result: asyncio.Future[Result]
+    taken_bytes: int
 
 
 class ReadAhead:
     """Schedules the spans of a process's reads. `on_change` receives each change in the number of segments held."""
 
-    def __init__(self, ahead_segments: int, max_bytes: int, on_change: Callable[[int], None]) -> None:
+    def __init__(self, ahead_segments: int, memory: BatchAccount, on_change: Callable[[int], None]) -> None:
         self._ahead_segments = ahead_segments
-        self._max_bytes = max_bytes
+        self._memory = memory
         self._on_change = on_change
         self._readers = 0
         self.used_bytes = 0
@@ -55,44 +64,58 @@ class ReadAhead:
     ) -> AsyncGenerator[tuple[Sequence[Segment], Result]]:
         """Split the segments into spans and yield each with the result of `read`, while the following ones are read.
 
-        A span counts against the memory limit until it has been consumed, and takes at most half of the free memory.
-        At the limit, each read continues one segment at a time. `window_bytes` returns how much a distant source needs
-        in flight. The read goes that far ahead if its share of the memory allows.
+        A span holds memory until it has been consumed. A read that finds too little for a whole span continues with
+        one segment, which its admission covers. A slow consumer gets short spans. `window_bytes` returns how much a
+        distant source needs in flight. The read goes that far ahead if its share of the memory allows.
         """
-        started = 0
+        started, memory = 0, self._memory
+        largest = paced = max(FIRST_SPAN_SEGMENTS, memory.max_bytes // MIN_CONCURRENT_SPANS // segment_bytes)
         self._readers += 1
-        pending: deque[tuple[Sequence[Segment], asyncio.Future[Result]]] = deque()
+        pending: deque[_Span[Segment, Result]] = deque()
         try:
             while pending or started < len(segments):
-                window = min(window_bytes(), self._max_bytes) // self._readers // segment_bytes
-                max_ahead = max(self._ahead_segments, window - sizer.segments)
+                window = min(window_bytes(), memory.max_bytes) // self._readers // segment_bytes
                 while started < len(segments):
-                    allowed = ((self._max_bytes - self.used_bytes) // segment_bytes + 1) // 2
-                    ahead = sum(len(span) for span, _ in islice(pending, 1, None))
-                    if pending and (not sizer.is_settled or ahead >= max_ahead or allowed < sizer.segments):
+                    size = min(sizer.segments, paced)
+                    ahead = sum(len(each.segments) for each in islice(pending, 1, None))
+                    if pending and (not sizer.is_settled or ahead >= max(self._ahead_segments, window - size)):
                         break
-                    if pending and 2 * sizer.segments * segment_bytes * self._readers > self._max_bytes:
-                        break  # A second span for this read would force others to use smaller, less efficient ones.
-                    span = segments[started : started + max(1, min(allowed, sizer.segments))]
-                    pending.append((span, asyncio.ensure_future(sizer.measure(read, span))))
+                    if pending and 2 * size * segment_bytes * self._readers > memory.max_bytes:
+                        break  # A second span for this read would leave others without one.
+                    span = segments[started : started + size]
+                    if not (taken_bytes := memory.try_take(len(span) * segment_bytes)):
+                        if pending:
+                            break
+                        span = span[:1]
+                    pending.append(_Span(span, asyncio.ensure_future(sizer.measure(read, span)), taken_bytes))
                     self._account(len(span), segment_bytes)
                     started += len(span)
-                yield pending[0][0], await pending[0][1]
-                self._account(-len(pending.popleft()[0]), segment_bytes)
+                await pending[0].result
+                began = time.monotonic()
+                yield pending[0].segments, pending[0].result.result()
+                paced = _affordable(len(pending[0].segments), began, largest)
+                self._release(pending.popleft(), segment_bytes)
         finally:
             self._readers -= 1
-            self._account(-sum(len(span) for span, _ in pending), segment_bytes)
-            await _cancel_all(pending)
+            await self._cancel_all(pending, segment_bytes)
 
     def _account(self, segments: int, segment_bytes: int) -> None:
         self.used_bytes += segments * segment_bytes
         self._on_change(segments)
 
+    def _release(self, span: _Span[Segment, Result], segment_bytes: int) -> None:
+        self._memory.give(span.taken_bytes)
+        self._account(-len(span.segments), segment_bytes)
 
-async def _cancel_all[Segment, Result](pending: deque[tuple[Sequence[Segment], asyncio.Future[Result]]]) -> None:
-    """Cancel and remove the reads. A failed one would otherwise form a cycle with its traceback and keep its data."""
-    tasks = [task for _, task in pending]
-    pending.clear()
-    for task in tasks:
-        task.cancel()
-    await asyncio.gather(*tasks, return_exceptions=True)
+    async def _cancel_all(self, pending: deque[_Span[Segment, Result]], segment_bytes: int) -> None:
+        """Cancel and remove the reads. A failed one would otherwise form a cycle with its traceback."""
+        tasks = [span.result for span in pending]
+        while pending:
+            pending[0].result.cancel()
+            self._release(pending.popleft(), segment_bytes)
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+def _affordable(segments: int, began: float, most: int) -> int:
+    """Return how many segments take `SPAN_SECONDS`, if these have taken since `began`."""
+    return max(1, min(int(segments * SPAN_SECONDS / max(time.monotonic() - began, 1e-6)), most))

@@ -19,7 +19,6 @@ from control.sizes import format_exact_size, in_units
 from dataplane.access.acl import MAX_GRANTS
 from dataplane.access.policy.parse import MAX_POLICY_BYTES
 from dataplane.contracts import tags
-from dataplane.hashing.scheduler import MAX_BACKLOG_BYTES
 from dataplane.metadata.database import pool
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS as BATCH
 from dataplane.metadata.tasks.user_lease_rows import MAX_HELD
@@ -34,11 +33,10 @@ from dataplane.relations.api_types import MAX_UPDATES
 from dataplane.relations.caveat_limits import ELEMENT_BYTES, MAX_COMPUTED_BYTES, MAX_VALUE_BYTES
 from dataplane.relations.evaluate import MAX_DEPTH
 from dataplane.relations.schema_parser import MAX_SCHEMA_BYTES
+from dataplane.runtime.batch_memory import MemoryShares
 from dataplane.search.extraction.extractor import MAX_FILE_BYTES, MAX_NESTING, ExtractionLimits
 from dataplane.search.extraction.packages import MAX_MEMBERS, MAX_UNPACKED_BYTES
 from dataplane.search.model.texts import MAX_TEXT_BYTES
-from dataplane.shards.reading.reader import ReadSettings
-from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.transport.local import LocalLimits
 from dataplane.watch.watches import TENANT_SHARE
 from docs.generator.markdown import code, page, table
@@ -145,14 +143,19 @@ def _memory() -> Rows:
     select = QueryLimits()
     query = f"{_size(select.memory_bytes)} for the engine and {select.cpu_seconds} s of CPU time"
     busy = f"waits up to {S3.admission_timeout_seconds:g} s, then 503 SlowDown"
+    shares, scaled = MemoryShares(S3.transfer_memory_bytes), "scaled with `TRANSFER_MEMORY`"
     return [
         (f"bodies in transfer, of more than {_size(S3.small_body_bytes)} each", _option("TRANSFER_MEMORY"), busy),
         ("of these: transfers of up to a segment", f"1/{SMALL_SHARE} of that memory", "the same"),
         ("requests waiting for that memory, except downloads", str(S3.max_waiting_transfers), "503 SlowDown"),
-        ("segments being written, with all their copies", _size(WriteSettings().max_bytes_in_flight), "uploads wait"),
-        ("segments held for a batch", _size(WriteSettings().max_batched_bytes), "one segment at a time"),
-        ("segments waiting for a hash", _size(MAX_BACKLOG_BYTES), "one segment for each upload"),
-        ("segments read ahead", _size(ReadSettings().max_bytes_in_flight), "one segment at a time"),
+        (
+            "batches being written or read",
+            f"{_size(shares.standalone_batch_bytes)}, or {_size(shares.batch_bytes)} in a cluster, {scaled}",
+            "one segment at a time",
+        ),
+        ("other segments being written", f"{_size(shares.sending_bytes)}, {scaled}", "uploads wait"),
+        ("segments waiting for a hash", f"{_size(shares.hashing_bytes)}, {scaled}", "one segment for each upload"),
+        ("messages from other nodes", f"{_size(shares.peer_bytes)}, {scaled}", "they wait"),
         (
             "receive buffer for a request body",
             f"{_size(LISTENER.initial_buffer_bytes)} until the handler starts reading, "

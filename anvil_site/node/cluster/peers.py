@@ -12,6 +12,7 @@ from anvil_site.node.cluster.live_secrets import LiveSecrets
 from anvil_site.node.processes.running_node import RunningNode
 from dataplane.contracts.storage import Peer
 from dataplane.jobs.cleanup.expire_spool import EXPIRE_AFTER_SECONDS
+from dataplane.runtime.batch_memory import MemoryShares
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.peers.auth import PeerKeys
 from dataplane.transport.peers.link import PeerSession
@@ -36,11 +37,12 @@ def region_transport(secrets: LiveSecrets, node: RunningNode, own: LocalTranspor
     return RegionTransport(own, session)
 
 
-def peer_application(secrets: LiveSecrets, node: RunningNode, own: LocalTransport) -> PeerServer:
+def peer_application(secrets: LiveSecrets, node: RunningNode, own: LocalTransport, transfer_bytes: int) -> PeerServer:
     """Create the server for peers' shard requests."""
     keys = PeerKeys(secrets.accepted)
     secrets.subscribe(keys.replace)
-    return PeerServer(own, keys, node.node_id, step_seconds=EXPIRE_AFTER_SECONDS)
+    memory_bytes = MemoryShares(transfer_bytes).peer_bytes
+    return PeerServer(own, keys, node.node_id, memory_bytes=memory_bytes, step_seconds=EXPIRE_AFTER_SECONDS)
 
 
 def peer_protocol(limits: ListenerLimits, listening_fd: int, server: PeerServer) -> type[MuxProtocol]:

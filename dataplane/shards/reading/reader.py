@@ -23,6 +23,7 @@ from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.errors import ObjectDamaged, ReadTimedOut
+from dataplane.runtime.batch_memory import BatchMemory, MemoryShares
 from dataplane.runtime.bulk import bulk_threads, bulk_turn
 from dataplane.runtime.read_ahead import FIRST_SPAN_SEGMENTS, ReadAhead, SpanSizer
 from dataplane.shards.native_read import NativeRead, native_read
@@ -57,11 +58,6 @@ class ReadSettings:
 
     read_ahead_segments: int = 2
     """The number of segments to read ahead, which is rounded up to whole batches. Distant peers raise it."""
-    max_bytes_in_flight: int = 48 << 20
-    """The process-wide memory limit above which batching and read-ahead stop.
-
-    Admission control bounds the minimum that each read needs to make progress.
-    """
     patience: FragmentTimeouts = field(default_factory=FragmentTimeouts)
     spare_core: bool = field(default_factory=lambda: len(os.sched_getaffinity(0)) > 1)
     """Whether there is a second CPU core on which a thread can run alongside the event loop."""
@@ -89,6 +85,7 @@ class ShardReader:
         own_files: LocalShardLocator | None = None,
         on_damage: OnDamage | None = None,
         tiers: TierStore | None = None,
+        batch_memory: BatchMemory | None = None,
     ) -> None:
         """Create the reader.
 
@@ -101,9 +98,8 @@ class ShardReader:
         self.own_files = own_files
         self.on_damage = on_damage
         self.tiers = tiers
-        self.read_ahead = ReadAhead(
-            self.settings.read_ahead_segments, self.settings.max_bytes_in_flight, metrics.BLOB_SEGMENTS_READING.inc
-        )
+        memory = batch_memory or BatchMemory(MemoryShares().batch_bytes)
+        self.read_ahead = ReadAhead(self.settings.read_ahead_segments, memory.reads, metrics.BLOB_SEGMENTS_READING.inc)
         self._measured_segments = FIRST_SPAN_SEGMENTS
         """The batch size that a read on the general path has most recently measured."""
         self._long_reads = 0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from dataplane.contracts.storage import ErasureProfile, StoreRecord
@@ -13,6 +13,7 @@ from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.placement.domains import node_count
 from dataplane.placement.policy import StripePolicy
 from dataplane.placement.stripe import Stripe, Topology
+from dataplane.runtime.batch_memory import MemoryShares
 from dataplane.transport.base import ShardTransport
 
 WITHOUT_REDUNDANCY_ADVICE = "bring the others back, replace or remove them, or set MIN_PROFILE=1+0 to accept the risk"
@@ -31,12 +32,9 @@ class WriteSettings:
 
     If it is None, a region that has redundancy rejects writes without any, unless their bucket asks for none.
     """
-    max_bytes_in_flight: int = 48 << 20
-    """The process-wide memory limit for segments being written, including their encrypted and encoded copies."""
-    max_batched_bytes: int = 36 << 20
-    """The additional limit for segments that are held back to be sent with a later one. Nobody waits for it."""
+    memory: MemoryShares = field(default_factory=MemoryShares)
     straggler_grace_seconds: float = 1.0
-    """The time to wait for the remaining shards once the quorum is reached, for each segment of a batch."""
+    """The time to wait for the remaining shards once the quorum is reached, for each of up to four segments."""
     keep_headroom: bool = True
     """Whether to leave the space that compaction needs on each store."""
 

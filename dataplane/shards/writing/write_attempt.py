@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 
-from dataplane.contracts.storage import BlobRecord, Encryption, StoreRecord
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, StoreRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.erasure.frames import ShardHeader, pack_header
 from dataplane.erasure.stripes import StripeLayout
@@ -35,6 +35,8 @@ from dataplane.transport.progress import SilenceTimeout
 
 logger = logging.getLogger("dataplane.shards.writing.write_attempt")
 
+MAX_GRACE_SEGMENTS = 4
+"""The batch size from which the grace period no longer grows, so that a hanging store is given up as quickly."""
 WIDE_GRACE_FACTOR = 5
 """The factor on the grace period for a wide stripe, where giving up on a slow shard means writing the blob again."""
 SLOW_LINK_FACTOR = 2
@@ -108,8 +110,8 @@ class WriteAttempt:
         )
 
     @property
-    def data_shards(self) -> int:
-        return self._profile.k
+    def profile(self) -> ErasureProfile:
+        return self._profile
 
     @property
     def is_incomplete(self) -> bool:
@@ -127,9 +129,8 @@ class WriteAttempt:
         shard has accepted them, failed or exceeded the grace period. Raises `StorageFull` or
         `QuorumNotReached` if the quorum is lost.
         """
-        grace_seconds = (
-            max(count, 1) * self._settings.straggler_grace_seconds * (WIDE_GRACE_FACTOR if self.is_wide else 1)
-        )
+        factor = min(max(count, 1), MAX_GRACE_SEGMENTS) * (WIDE_GRACE_FACTOR if self.is_wide else 1)
+        grace_seconds = factor * self._settings.straggler_grace_seconds
         is_first, self._started = not self._started, True
         headers = self._headers(final_size) if final_size is not None else None
         sending = [group for group in self._groups if not self.plan.failed.issuperset(group.indexes)]

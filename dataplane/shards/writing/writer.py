@@ -2,7 +2,8 @@
 
 Each blob has a `BlobWriter`. Call `write` for each segment in order, then `finish` or `discard`. One segment is sent
 while the next is received, and the memory of all writers together is bounded. While memory allows, segments after the
-first are sent in batches, because each call of a store costs a thread handoff or a message.
+first are sent in batches, because each call of a store costs a thread handoff or a message. A batch reserves all its
+memory at once, since a few full batches cost less than many short ones.
 
 A store that fails on the first segment is replaced by another. If it fails later, its shard is *owed*, which means left
 for repair. Shards that are still pending at quorum are owed too after a grace period. Their progress restarts it,
@@ -16,6 +17,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import time
 from contextlib import aclosing
 from dataclasses import dataclass, replace
@@ -25,11 +27,12 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.erasure.stripes import CHUNK_BYTES
 from dataplane.errors import DomainError, QuorumNotReached, StorageFull
+from dataplane.runtime.batch_memory import BatchMemory
 from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.bulk import bulk_threads
 from dataplane.runtime.tracebacks import cancel_and_forget
 from dataplane.shards.reading.coded_segments import read_content
-from dataplane.shards.reading.fragments import TooFewFragmentsError
+from dataplane.shards.reading.fragments import BATCH_BYTES, BATCH_SEGMENTS, TooFewFragmentsError
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
 from dataplane.shards.writing.write_attempt import Frames, WriteAttempt
 from dataplane.telemetry import metrics
@@ -45,14 +48,13 @@ COPIES_OF_A_SEGMENT = 3
 
 Parity can make the fragments up to twice as large.
 """
-COPIES_OF_A_HELD_SEGMENT = 2
-"""The same for a segment that is held back. Its plaintext is released as soon as it has been encoded."""
 
 ROOM_SECONDS = 1.0
 ENCODE_THREADS = 2
-MAX_BATCH_SEGMENTS = 4
-BATCH_SECONDS = 2.0
-"""The time after a send from which segments are not held back, so that peers see the progress of a slow upload."""
+CONCURRENT_BATCHES = 4
+"""The number of full batches that should fit into the memory for writes, so that some fill while others are sent."""
+BATCH_SECONDS = 1.0
+"""The silence after which an incomplete batch is sent, so that a slow upload frees its memory."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,15 +73,20 @@ class ShardWriter:
         transport: ShardTransport,
         envelope: Envelope | None,
         settings: WriteSettings | None = None,
+        batch_memory: BatchMemory | None = None,
     ) -> None:
         self.transport = transport
         self.envelope = envelope
         self.settings = settings or WriteSettings()
-        self.memory = ByteBudget("segments to be written", self.settings.max_bytes_in_flight)
-        self.batch_memory = ByteBudget("segments held back", self.settings.max_batched_bytes)
+        self.memory = ByteBudget("segments to be written", self.settings.memory.sending_bytes)
+        self.batch_memory = (batch_memory or BatchMemory(self.settings.memory.batch_bytes)).writes
         self.threads = bulk_threads(ENCODE_THREADS, "encode")
         self._stragglers: set[asyncio.Task[ShardFailures]] = set()
         self._has_room_until = 0.0
+
+    @property
+    def is_writing(self) -> bool:
+        return self.memory.used_bytes > 0 or self.batch_memory.used_bytes > 0
 
     def begin(
         self,
@@ -115,6 +122,20 @@ class ShardWriter:
         """Return the `BlobRecord.chunk_bytes` of a new blob. A range can touch two chunks, so fewer gain nothing."""
         largest = min(self.settings.segment_bytes, self.settings.segment_bytes if size is None else size)
         return CHUNK_BYTES if self.envelope is not None and largest > 2 * CHUNK_BYTES else 0
+
+    def batch_segments(self, data_shards: int, each_bytes: int) -> int:
+        """Return the size of a new batch whose segments need `each_bytes` of memory each.
+
+        Half a batch still saves most of the messages, so that is the size once half of the memory is taken. A single
+        node saves only thread handoffs, which are worth no more than that size.
+        """
+        memory, half = self.batch_memory, BATCH_SEGMENTS // 2
+        if self.transport.spans_nodes:
+            wanted = min(BATCH_SEGMENTS if 2 * memory.free_bytes >= memory.max_bytes else half, 2 * data_shards)
+        else:
+            wanted = min(half, data_shards)
+        fitting = min(BATCH_BYTES // self.settings.segment_bytes, memory.max_bytes // CONCURRENT_BATCHES // each_bytes)
+        return min(wanted, max(2, fitting))
 
     async def close(self) -> None:
         """Wait for the shard writes that were still running when their blob reached quorum."""
@@ -155,7 +176,11 @@ class BlobWriter:
         self._held: dict[int, bytes] = {}
         """The segments that have not been sent yet, by index."""
         self._held_bytes = 0
-        self._sent_at = 0.0
+        """The part of the memory for batches that is reserved for these segments and the rest of their batch."""
+        self._batch_segments = 0
+        self._returned_at = 0.0
+        """The time since which the caller has been receiving the next segment."""
+        self._timer: asyncio.TimerHandle | None = None
 
     @property
     def segment_bytes(self) -> int:
@@ -174,27 +199,72 @@ class BlobWriter:
         self._held[self._segments] = segment
         self._segments += 1
         self._size += len(segment)
-        if not last and self._try_hold():
+        if len(self._held) == 1 and not last:
+            self._begin_batch()
+        if last or not self._held_bytes or len(self._held) >= self._batch_segments:
+            self._stop_timer()
+            await self.wait_for_send()
+            taken_bytes = 0 if self._held_bytes else await self._reserve_single(len(segment), last=last)
+            self._start_send(taken_bytes, last=last)
+        self._returned_at = time.monotonic()
+
+    async def _reserve_single(self, size: int, *, last: bool) -> int:
+        """Reserve the memory for a segment without a batch. Return the part that is not taken from that of batches."""
+        owner, needed_bytes = self._owner, size * COPIES_OF_A_SEGMENT
+        if taken_bytes := owner.memory.try_take(needed_bytes):
+            return taken_bytes
+        if last and size < self.segment_bytes:  # Small objects need not queue behind the segments of large ones.
+            self._held_bytes = owner.batch_memory.try_take(needed_bytes)
+        return 0 if self._held_bytes else await owner.memory.take(needed_bytes)
+
+    def _begin_batch(self) -> None:
+        """Reserve the memory for a batch that starts with the latest segment, if enough is free.
+
+        Clients that take long to fill a batch leave a quarter of the memory to faster ones.
+        """
+        waited_seconds = time.monotonic() - self._returned_at
+        if self._placement is None or waited_seconds > BATCH_SECONDS:
             return
-        await self.wait_for_send()
-        taken = await self._owner.memory.take(len(segment) * COPIES_OF_A_SEGMENT)
-        batch, held_bytes = self._held, self._held_bytes
-        self._held, self._held_bytes, self._sent_at, self._ended = {}, 0, time.monotonic(), last
-        count = len(batch)
+        memory, profile = self._owner.batch_memory, self._placement.profile
+        # The frames replace the plaintext. Both exist only in the few threads that encode.
+        each_bytes = self.segment_bytes * profile.shards // profile.k
+        count = self._owner.batch_segments(profile.k, each_bytes)
+        if self._declared_size is not None and self._declared_size > self._size:
+            count = min(count, 1 + math.ceil((self._declared_size - self._size) / self.segment_bytes))
+        if count < 2 or (count * waited_seconds > BATCH_SECONDS and memory.free_bytes < memory.max_bytes // 4):
+            return
+        if taken_bytes := memory.try_take(count * each_bytes):
+            self._batch_segments, self._held_bytes = count, taken_bytes
+            self._timer = asyncio.get_running_loop().call_later(BATCH_SECONDS, self._send_overdue)
+
+    def _send_overdue(self) -> None:
+        """Send an incomplete batch if its client has fallen silent. This never runs during `write`."""
+        previous, left_seconds = self._sending, self._returned_at + BATCH_SECONDS - time.monotonic()
+        if left_seconds > 0 or (previous is not None and not previous.done()):
+            delay_seconds = max(left_seconds, BATCH_SECONDS / 10)
+            self._timer = asyncio.get_running_loop().call_later(delay_seconds, self._send_overdue)
+        elif previous is not None and (previous.cancelled() or previous.exception() is not None):
+            self._drop_batch()  # The failure stays in `_sending`, and is raised before anything else is sent.
+        else:
+            self._timer = None
+            self._start_send(0, last=False)
+
+    def _start_send(self, taken_bytes: int, *, last: bool) -> None:
+        batch, held_bytes, count = self._held, self._held_bytes, len(self._held)
+        self._held, self._held_bytes, self._ended = {}, 0, last
         metrics.BLOB_SEGMENTS_WRITING.inc(count)
         self._sending = asyncio.create_task(self._send(batch, last))
-        self._sending.add_done_callback(lambda _task: self._release(count, taken, held_bytes))
+        self._sending.add_done_callback(lambda _task: self._release(count, taken_bytes, held_bytes))
 
-    def _try_hold(self) -> bool:
-        """Reserve the memory to hold the latest segment back. Return False if the batch must be sent now."""
-        if self._placement is None or time.monotonic() - self._sent_at > BATCH_SECONDS:
-            return False
-        # With at most k segments, a shard's part of a batch is no larger than one segment.
-        if len(self._held) >= min(MAX_BATCH_SEGMENTS, self._placement.data_shards):
-            return False
-        taken = self._owner.batch_memory.try_take(self.segment_bytes * COPIES_OF_A_HELD_SEGMENT)
-        self._held_bytes += taken
-        return taken > 0
+    def _stop_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def _drop_batch(self) -> None:
+        self._stop_timer()
+        self._owner.batch_memory.give(self._held_bytes)
+        self._held, self._held_bytes = {}, 0
 
     def _release(self, segments: int, taken_bytes: int, held_bytes: int) -> None:
         metrics.BLOB_SEGMENTS_WRITING.dec(segments)
@@ -243,8 +313,7 @@ class BlobWriter:
 
     async def discard(self) -> None:
         """Remove all shards of the blob after a failure. This also works after `finish`, and never raises."""
-        self._owner.batch_memory.give(self._held_bytes)
-        self._held, self._held_bytes = {}, 0
+        self._drop_batch()
         if self._sending is not None:
             cancel_and_forget(self._sending)
             await asyncio.gather(self._sending, return_exceptions=True)
@@ -255,13 +324,15 @@ class BlobWriter:
 
     async def wait_for_send(self) -> None:
         """Wait until the batch that is being sent has been written. Raises `QuorumNotReached` or `StorageFull`."""
-        if self._sending is not None:
+        while (sending := self._sending) is not None:
             try:
-                await self._sending
+                await sending
             except Exception:
-                self._sending = None
+                self._sending = sending = None
+                self._drop_batch()
                 raise
-            self._sending = None
+            if self._sending is sending:  # An overdue batch may have followed it.
+                self._sending = None
 
     async def _send(self, batch: dict[int, bytes], last: bool) -> None:
         count, final_size = len(batch), self._size if last else None

@@ -149,11 +149,12 @@ class PeerWriteGroup:
     async def _step(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes], *, last: bool
     ) -> ShardFailures:
-        parts, payload = [], []
+        parts = []
+        payload: list[Buffer] = []
         for index in self._remaining:
             header, frame = headers.get(index, b""), frames.get(index, ())
             parts.append((index, len(header), sum(map(len, frame))))
-            payload += [header, *frame]
+            payload += [header, *frame] if header else frame  # A single buffer is cheaper to sign.
         first, self._first = self._first, {}
         self._bulk = self.network.bulk_message(sum(map(len, payload)))
         try:

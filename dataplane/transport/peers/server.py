@@ -25,6 +25,7 @@ from uuid import UUID
 
 from starlette.types import Receive, Send
 
+from dataplane.runtime.batch_memory import MemoryShares
 from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.telemetry import tracing
@@ -69,9 +70,6 @@ logger = logging.getLogger("dataplane.transport.peers.server")
 _MALFORMED_ERRORS = (AttributeError, KeyError, OverflowError, TypeError, ValueError)
 """The exceptions that a malformed message description causes."""
 
-MEMORY_BYTES = 96 << 20
-"""A worker's memory limit for peer messages, enough for two senders at their own limit. Further messages wait."""
-
 
 class PeerServer:
     """Serves the shard requests of peers. Each worker has one instance, which handles only `http` ASGI scopes."""
@@ -82,10 +80,11 @@ class PeerServer:
         keys: PeerKeys,
         node_id: str,
         *,
+        memory_bytes: int = MemoryShares().peer_bytes,
         step_seconds: float = 600.0,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        """Create the server. `step_seconds` limits a write's wait for its next step."""
+        """Messages beyond `memory_bytes` wait. `step_seconds` limits a write's wait for its next step."""
         self.is_removed: Callable[[str], bool] = lambda _: False
         """Returns whether the node with an ID was removed from the cluster."""
         self._stores = stores
@@ -93,7 +92,7 @@ class PeerServer:
         self._node_id = node_id
         self._step_seconds = step_seconds
         self._clock = clock
-        self._memory = ByteBudget("messages of peers", MEMORY_BYTES)
+        self._memory = ByteBudget("messages of peers", memory_bytes)
         self._serve = {
             WRITE: self._write,
             READ: self._read,

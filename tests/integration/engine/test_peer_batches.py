@@ -9,7 +9,7 @@ import socket
 import threading
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, aclosing, nullcontext
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,7 @@ from dataplane.erasure.frames import frame_head, shard_seed
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 from dataplane.errors import ReadTimedOut
 from dataplane.runtime import failpoints
+from dataplane.runtime.batch_memory import BatchMemory
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.maintenance.rebuild import rebuild_shards
 from dataplane.shards.reading.hedging import FragmentTimeouts
@@ -250,13 +251,14 @@ async def test_stalled_downloads_hold_one_segment_each_beyond_the_limit(
     stored: Stored, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("dataplane.runtime.read_ahead.SPAN_SECONDS", 1000)
-    reader = ShardReader(stored.region.transport, Envelope(RING), replace(NO_HEDGING, max_bytes_in_flight=8 * MIB))
+    memory = BatchMemory(12 * MIB)
+    reader = ShardReader(stored.region.transport, Envelope(RING), NO_HEDGING, batch_memory=memory)
     async with AsyncExitStack() as downloads:
         for _ in range(7):
             pieces = await downloads.enter_async_context(aclosing(reader.read(stored.blob, 0, len(DATA))))
             assert bytes(await anext(pieces)) == DATA[:MIB]
-        assert reader.read_ahead.used_bytes == (2 + 3 + 2 + 4 * 1) * MIB
-    assert reader.read_ahead.used_bytes == 0
+        assert reader.read_ahead.used_bytes == (2 + 4 + 5 * 1) * MIB
+    assert reader.read_ahead.used_bytes == memory.used_bytes == 0
 
 
 async def test_an_append_that_exceeds_a_message_is_split(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -277,7 +279,7 @@ async def test_an_append_that_exceeds_a_message_is_split(tmp_path: Path, monkeyp
 async def test_stalled_uploads_do_not_use_up_the_memory_of_a_peer(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(server, "MEMORY_BYTES", 2 * MIB)
+    monkeypatch.setitem(server.PeerServer.__init__.__kwdefaults__, "memory_bytes", 2 * MIB)
     async with running_region([PeerNode(tmp_path / f"n{n}", f"n{n}", [n]) for n in (1, 2)]) as region:
         groups = [region.transport.write_groups(new_blob_id(), {0: 2}, 2 * MIB)[0] for _ in range(4)]
         async with asyncio.timeout(20):

@@ -7,7 +7,7 @@ import math
 import threading
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, aclosing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -19,6 +19,7 @@ from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.errors import ReadTimedOut
 from dataplane.placement.policy import StripePolicy
 from dataplane.runtime import failpoints
+from dataplane.runtime.batch_memory import BatchMemory
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.reading.hedging import FragmentTimeouts
 from dataplane.shards.reading.reader import ReadSettings, ShardReader
@@ -268,8 +269,8 @@ async def test_a_distant_read_goes_far_ahead_within_its_memory_limit(
 ) -> None:
     monkeypatch.setattr("dataplane.runtime.read_ahead.SPAN_SECONDS", 1000)
     blob = (await cluster.write(2 * MIB, segment_bytes=MIB // 16)).blob
-    settings = replace(cluster.reader.settings, max_bytes_in_flight=limit * blob.segment_bytes)
-    reader = ShardReader(cluster.region.transport, Envelope(RING), settings)
+    memory = BatchMemory(limit * blob.segment_bytes * 4 // 3)
+    reader = ShardReader(cluster.region.transport, Envelope(RING), cluster.reader.settings, batch_memory=memory)
     async with aclosing(reader.read(blob, 0, blob.size)) as pieces:
         peak_bytes = max([reader.read_ahead.used_bytes async for _ in pieces])
     assert least <= peak_bytes // blob.segment_bytes <= limit

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -62,7 +63,6 @@ def test_limits_are_read(tmp_path: Path, groups: str, files: dict[str, str], exp
 @pytest.mark.parametrize(
     ("cores", "memory_mib", "given", "expected"),
     [
-        (16, 0, {}, (8, 256)),
         (24, 65536, {}, (12, 256)),
         (128, 262144, {}, (16, 256)),
         (128, 262144, EXTERNAL_DATABASE, (8, 256)),
@@ -78,6 +78,24 @@ def test_limits_are_read(tmp_path: Path, groups: str, files: dict[str, str], exp
 )
 def test_workers_and_buffers(cores: int, memory_mib: int, given: dict[str, str], expected: tuple[int, int]) -> None:
     options = load_options({RESOURCES_VARIABLE: f"{cores},{memory_mib * MIB}", **given})
+    assert (options.workers, options.transfer_memory_bytes // MIB) == expected
+
+
+@pytest.mark.parametrize(
+    ("cores", "machine_gib", "given", "expected"),
+    [
+        (16, 64, {}, (8, 256)),
+        (4, 8, {}, (4, 128)),
+        (4, 1, {}, (4, 64)),
+        (4, 1, {"TRANSFER_MEMORY": "1GiB"}, (4, 1024)),
+    ],
+)
+def test_without_a_limit_transfers_get_a_small_part_of_the_machine(
+    monkeypatch: pytest.MonkeyPatch, cores: int, machine_gib: int, given: dict[str, str], expected: tuple[int, int]
+) -> None:
+    sysconf, pages = os.sysconf, (machine_gib << 30) // os.sysconf("SC_PAGE_SIZE")
+    monkeypatch.setattr(os, "sysconf", lambda name: pages if name == "SC_PHYS_PAGES" else sysconf(name))
+    options = load_options({RESOURCES_VARIABLE: f"{cores},0", **given})
     assert (options.workers, options.transfer_memory_bytes // MIB) == expected
 
 

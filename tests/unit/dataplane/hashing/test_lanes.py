@@ -16,7 +16,7 @@ from dataplane.checksums import Md5Digest
 from dataplane.contracts.objects import ObjectAttributes
 from dataplane.errors import IncompleteBody
 from dataplane.hashing.lanes import ALGORITHMS, LANES, LaneHash, lane_module
-from dataplane.hashing.scheduler import MAX_BACKLOG_BYTES, LaneScheduler
+from dataplane.hashing.scheduler import LaneScheduler
 from dataplane.runtime.libcrypto import candidate_libraries
 from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.engine import MemoryBody, running_engine
@@ -41,7 +41,7 @@ def module() -> Iterator[ModuleType]:
 @pytest.fixture
 def scheduler() -> Iterator[LaneScheduler]:
     with ThreadPoolExecutor(2) as pool:
-        yield LaneScheduler(pool)
+        yield LaneScheduler(pool, 16 * MIB)
 
 
 @pytest.fixture
@@ -131,7 +131,7 @@ async def test_the_backlog_is_bounded(module: ModuleType, scheduler: LaneSchedul
         for _ in range(6):
             await scheduler.add(lane_hash, piece)
             added += 1
-            assert added - sum(rounds) <= MAX_BACKLOG_BYTES // MIB + uploads
+            assert added - sum(rounds) <= 16 + uploads
         await scheduler.drain(lane_hash)
 
     await asyncio.gather(*(upload(LaneHash(module, "md5")) for _ in range(uploads)))

@@ -15,6 +15,7 @@ from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged
+from dataplane.runtime.batch_memory import BatchMemory
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.reading.reader import ReadSettings, ShardReader
 from dataplane.shards.writing.store_selection import WriteSettings
@@ -148,9 +149,10 @@ async def test_a_failed_shard_is_not_retried_within_a_read() -> None:
 async def test_read_ahead_is_bounded() -> None:
     transport, blob = await stored(1)
     store = transport.stores[1]
-    for settings, most in ((ReadSettings(read_ahead_segments=2), 3), (ReadSettings(2, max_bytes_in_flight=SEGMENT), 2)):
+    for segments, most in ((100, 3), (1, 1)):
         store.reads = 0
-        async with aclosing(ShardReader(transport, ENVELOPE, settings).read(blob, 0, SIZE)) as pieces:
+        reader = ShardReader(transport, ENVELOPE, batch_memory=BatchMemory(segments * SEGMENT))
+        async with aclosing(reader.read(blob, 0, SIZE)) as pieces:
             assert await anext(pieces) == DATA[:SEGMENT]
             for _ in range(20):
                 await asyncio.sleep(0)

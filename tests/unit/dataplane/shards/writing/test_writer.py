@@ -14,12 +14,15 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.erasure.frames import unpack_header
 from dataplane.errors import QuorumNotReached, StorageFull
+from dataplane.runtime.batch_memory import BatchMemory, MemoryShares
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.store_selection import WriteSettings
-from dataplane.shards.writing.writer import ShardWriter, WrittenBlob
+from dataplane.shards.writing.write_attempt import Frames, WriteAttempt
+from dataplane.shards.writing.writer import BlobWriter, ShardWriter, WrittenBlob
 from dataplane.transport.base import StoreFull
 from tests.support.doubles.memory_transport import MemoryTransport
 from tests.support.engine import RING
+from tests.support.waiting import until
 
 SEGMENT = 4096
 ENVELOPE = Envelope(RING)
@@ -356,17 +359,19 @@ async def test_discarding_a_finished_blob_removes_its_shards() -> None:
 
 async def test_segments_in_flight_are_bounded() -> None:
     transport = MemoryTransport(6)
-    writer = writer_over(transport, max_bytes_in_flight=2 * 3 * 10)
+    writer = ShardWriter(transport, ENVELOPE, WriteSettings(memory=MemoryShares(1 << 20)))
     stalled = asyncio.Event()
     for store in transport.stores.values():
         store.stalled = stalled
-    blobs = [writer.begin(10) for _ in range(3)]
-    tasks = [asyncio.create_task(blob.write(b"0123456789", last=True)) for blob in blobs]
-    done, waiting = await asyncio.wait(tasks, timeout=0.05)
-    assert (len(done), len(waiting)) == (2, 1)
+    blobs = [writer.begin(1 << 20) for _ in range(3)]
+    tasks = [asyncio.create_task(blob.write(bytes(1 << 20), last=True)) for blob in blobs]
+    await until(lambda: writer.memory.waiting, "a segment waits for memory")
+    assert [task.done() for task in tasks] == [True, True, False]
+    small = writer.begin(10)
+    await small.write(b"0123456789", last=True)  # It does not wait behind the large one.
     stalled.set()
-    await asyncio.wait(waiting)
-    for blob in blobs:
+    await asyncio.wait(tasks)
+    for blob in [*blobs, small]:
         assert (await blob.finish()).owed == ()
 
 
@@ -410,17 +415,69 @@ async def test_the_minimum_profile_counts_nodes_in_a_cluster_and_stores_on_a_sin
     await write(writer_over(MemoryTransport(4), floor_profile=floor), b"data")
 
 
-async def test_stalled_uploads_that_hold_all_batch_memory_do_not_block_others() -> None:
-    transport, data = MemoryTransport(6), data_of(11 * SEGMENT + 1)
-    writer = writer_over(transport, max_batched_bytes=4 * SEGMENT, max_bytes_in_flight=3 * SEGMENT)
-    stalled = writer.begin()
-    for _ in range(3):
-        await stalled.write(bytes(SEGMENT), last=False)
-        await stalled.wait_for_send()
-    assert writer.batch_memory.used_bytes == writer.batch_memory.total_bytes
-    assert await read(transport, await write(writer, data)) == data
-    await stalled.discard()
-    assert writer.batch_memory.used_bytes == 0
+@pytest.fixture
+def batches(monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """The number of segments in each batch that is sent. No batch is ever overdue."""
+    sizes: list[int] = []
+    send = WriteAttempt.send
+
+    async def counted(attempt: WriteAttempt, frames: Frames, count: int, *, final_size: int | None) -> None:
+        sizes.append(count)
+        await send(attempt, frames, count, final_size=final_size)
+
+    monkeypatch.setattr(WriteAttempt, "send", counted)
+    monkeypatch.setattr("dataplane.shards.writing.writer.BATCH_SECONDS", 1000)
+    return sizes
+
+
+async def begin_batch(writer: ShardWriter) -> BlobWriter:
+    """Return a blob that has sent its first segment and been given the second."""
+    blob = writer.begin()
+    await blob.write(bytes(SEGMENT), last=False)
+    await blob.wait_for_send()
+    await blob.write(bytes(SEGMENT), last=False)
+    return blob
+
+
+async def test_short_memory_goes_to_full_batches_and_the_others_continue_without(batches: list[int]) -> None:
+    transport, memory = MemoryTransport(6, nodes=6), BatchMemory(200 * SEGMENT)
+    writer = ShardWriter(transport, ENVELOPE, WriteSettings(segment_bytes=SEGMENT), memory)
+    blobs = [await begin_batch(writer) for _ in range(30)]
+    for blob in blobs:
+        await blob.wait_for_send()
+    assert memory.used_bytes <= 150 * SEGMENT
+    batches.clear()
+    for blob, more in [(blobs[n], 7) for n in (*range(18, 30), *range(7))] + [(blob, 3) for blob in blobs[7:18]]:
+        for index in range(more):
+            await blob.write(bytes(SEGMENT), last=index == more - 1)
+        assert await read(transport, await blob.finish()) == bytes((2 + more) * SEGMENT)
+    assert batches == [1] * 7 * 12 + [8] * 7 + [4] * 11
+    assert not writer.is_writing
+
+
+@pytest.mark.usefixtures("batches")
+async def test_a_discarded_upload_frees_its_batch() -> None:
+    writer = writer_over(MemoryTransport(6))
+    blob = await begin_batch(writer)
+    assert writer.is_writing
+    await blob.discard()
+    assert not writer.is_writing
+
+
+@pytest.mark.parametrize("stores_fail", [False, True])
+async def test_a_stalled_upload_sends_its_batch_and_frees_the_memory(stores_fail: bool) -> None:
+    transport = MemoryTransport(6)
+    writer = writer_over(transport)
+    blob = await begin_batch(writer)
+    for store in transport.stores.values():
+        store.live = not stores_fail
+    await until(lambda: not writer.is_writing, "the memory is free")
+    if stores_fail:
+        with pytest.raises(QuorumNotReached):
+            await blob.write(b"end", last=True)
+    else:
+        await blob.write(b"end", last=True)
+        assert await read(transport, await blob.finish()) == bytes(2 * SEGMENT) + b"end"
 
 
 @pytest.mark.parametrize("segments", range(2, 12))
