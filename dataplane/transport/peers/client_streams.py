@@ -198,6 +198,13 @@ class PeerStreamPool:
         self._retired = set(self._all)
         self.close_idle()
 
+    def retire(self, is_outdated: Callable[[PeerStream], bool]) -> None:
+        """Do the same as `retire_all` with some of the connections."""
+        self._retired.update(filter(is_outdated, self._all))
+        for stream, _ in self._idle:
+            if stream in self._retired:
+                stream.abort()
+
     @property
     def has_retired(self) -> bool:
         return any(stream.open for stream in self._retired)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from time import monotonic
 from typing import Any, NamedTuple, TypeVar
@@ -39,7 +39,7 @@ from dataplane.transport.peers.messages import (
     MessageAuthenticator,
     PeerMessage,
 )
-from dataplane.transport.peers.network_path import NetworkPath
+from dataplane.transport.peers.network_path import NetworkPath, is_outdated
 from dataplane.transport.peers.wire import PROTOCOL
 
 Result = TypeVar("Result")
@@ -50,8 +50,11 @@ MAX_CONNECTIONS = 1024
 
 Each write occupies one for its duration, and a worker serves no more requests than this.
 """
-KEEPALIVE_SECONDS = 60.0
-"""The idle timeout of a connection. It is well below the peer's, so that requests do not race with a close."""
+KEEPALIVE_SECONDS = 150.0
+"""The idle timeout of a connection. It is below the peer's, so that requests do not race with a close.
+
+It is long because a new connection to a distant peer takes many round trips to reach its full rate.
+"""
 CONNECT_SECONDS = 2.0
 HANGS_AFTER_SECONDS = 1.0
 DRAIN_SECONDS = 2.0
@@ -276,10 +279,25 @@ class PeerLink:
             del self._waiting[stream]
             stream.reschedule(None)
         if bulk is not None:
-            self.network.sample_round_trip(stream)
+            self.observe(stream)
         self._streams.release(stream)
         self._record_success(path, began)
         return reply
+
+    def observe(self, stream: PeerStream) -> None:
+        """Measure the path on a connection that has carried a large message."""
+        self.network.sample_round_trip(stream)
+        if self.network.begin_check(stream):
+            self.session.run_in_background(self._check_path())
+
+    async def _check_path(self) -> None:
+        """Open a connection, and retire those that have adapted to a much shorter path than it finds."""
+        with suppress(*_FAILURES):
+            async with asyncio.timeout(CONNECT_SECONDS):
+                stream = await self._connect()
+            if not self.network.is_congested:
+                self._streams.retire(partial(is_outdated, round_trip_seconds=stream.shortest_round_trip_seconds()))
+            self._streams.release(stream)
 
     def _abandon_read(self, stream: PeerStream, *, is_bulk: bool) -> None:
         """Drain the response in the background, which is cheaper than a new connection unless the link is full."""

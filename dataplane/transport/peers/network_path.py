@@ -4,16 +4,25 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable
+from time import monotonic
 from typing import Final
 
 from dataplane.transport.peers.bulk_window import MIN_BULK_BYTES, BulkMessage, BulkRequest, BulkResponse, BulkWindow
-from dataplane.transport.peers.wire import MessageWire
+from dataplane.transport.peers.wire import DISTANT_SECONDS, MessageWire
 
-DISTANT_SECONDS: Final = 0.002
-"""The round-trip time from which waiting for each batch leaves a link idle for much of the time."""
 NARROW_BYTES_PER_SECOND: Final = 300e6
 """The rate below which fetching a data shard costs more than decoding it from local parity."""
 ROUND_TRIP_SAMPLES: Final = 8
+LONGER_FACTOR: Final = 4
+"""How many times longer a path must have become for its connections to be replaced."""
+CHECK_SECONDS: Final = 10.0
+"""The least time between two checks of a path's length."""
+
+
+def is_outdated(wire: MessageWire, round_trip_seconds: float) -> bool:
+    """Return whether a connection has adapted to a much shorter path than one with this round-trip time."""
+    shortest_seconds = wire.shortest_round_trip_seconds()
+    return round_trip_seconds >= DISTANT_SECONDS and 0 < LONGER_FACTOR * shortest_seconds < round_trip_seconds
 
 
 class NetworkPath:
@@ -22,6 +31,7 @@ class NetworkPath:
     def __init__(self) -> None:
         self._round_trips: deque[float] = deque(maxlen=ROUND_TRIP_SAMPLES)
         self.round_trip_seconds = 0.0
+        self._next_check_at = 0.0
         self.inbound = BulkWindow(lambda: self.round_trip_seconds)
         self.outbound = BulkWindow(lambda: self.round_trip_seconds)
 
@@ -30,6 +40,19 @@ class NetworkPath:
         if seconds := wire.round_trip_seconds():
             self._round_trips.append(seconds)
             self.round_trip_seconds = min(self._round_trips)
+
+    def begin_check(self, wire: MessageWire) -> bool:
+        """Return whether a new connection should check if the path has become longer since `wire` was opened.
+
+        Congestion control keeps the small window that sufficed for the shorter path, and widens it very slowly.
+        Only a handshake can tell, because the other samples include delayed acknowledgments.
+        """
+        if not self.is_distant or monotonic() < self._next_check_at or self.is_congested:
+            return False
+        if not is_outdated(wire, self.round_trip_seconds):
+            return False
+        self._next_check_at = monotonic() + CHECK_SECONDS
+        return True
 
     def bulk_message(
         self, request_bytes: int, response_bytes: int = 0, stores: Iterable[int] = ()

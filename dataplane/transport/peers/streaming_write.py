@@ -49,7 +49,7 @@ class StreamingWrite:
             self.close()
             raise
         if self._conversation is not None:
-            self._link.network.sample_round_trip(self._conversation.stream)
+            self._link.observe(self._conversation.stream)
             if last:
                 self._link.end(self._conversation)
                 self._conversation = None

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import fcntl
 import socket
 import struct
@@ -28,8 +29,12 @@ NONCE_HEADER: Final = "anvil-nonce"
 WRITE_BUFFER_BYTES: Final = 256 << 10
 STALL_SECONDS: Final = 60.0
 """The time after which a connection is aborted if the peer accepts none of the data being sent."""
+DISTANT_SECONDS: Final = 0.002
+"""The round-trip time from which waiting for each batch leaves a link idle for much of the time."""
 _TCP_INFO_RTT: Final = struct.Struct("=68xI")
-"""The start of Linux's `struct tcp_info`, up to the smoothed round-trip time in microseconds."""
+_TCP_INFO_MIN_RTT: Final = struct.Struct("=148xI")
+"""The start of Linux's `struct tcp_info`, up to the smoothed or the shortest round-trip time in microseconds."""
+_LOSS_BASED_CONTROLS: Final = (b"cubic", b"reno")
 
 
 class MessageWire(asyncio.BufferedProtocol):
@@ -78,14 +83,29 @@ class MessageWire(asyncio.BufferedProtocol):
 
     def round_trip_seconds(self) -> float:
         """Return TCP's estimate of the round-trip time, or 0 if there is none."""
+        return self._tcp_seconds(_TCP_INFO_RTT)
+
+    def shortest_round_trip_seconds(self) -> float:
+        """Return the shortest round trip of the connection's last minutes, or 0 if it is unknown."""
+        return self._tcp_seconds(_TCP_INFO_MIN_RTT)
+
+    def _tcp_seconds(self, field: struct.Struct) -> float:
         if self.transport is None or self.transport.is_closing():
             return 0.0
         connection = self.transport.get_extra_info("socket")
         try:
-            info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO_RTT.size)
-        except OSError:
+            [microseconds] = field.unpack(connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, field.size))
+        except OSError, struct.error:
             return 0.0
-        return int(_TCP_INFO_RTT.unpack(info)[0]) / 1e6
+        return 0.0 if microseconds == 0xFFFF_FFFF else int(microseconds) / 1e6
+
+    def _prefer_bbr(self, transport: asyncio.Transport) -> None:
+        """Use BBR for a distant peer if the kernel offers it, because the usual controls start slowly after a pause."""
+        if self.shortest_round_trip_seconds() >= DISTANT_SECONDS:
+            connection, option = transport.get_extra_info("socket"), (socket.IPPROTO_TCP, socket.TCP_CONGESTION)
+            with contextlib.suppress(OSError):
+                if connection.getsockopt(*option, 16).rstrip(b"\0") in _LOSS_BASED_CONTROLS:
+                    connection.setsockopt(*option, b"bbr")
 
     def start(self, transport: asyncio.Transport, received: bytes) -> None:
         """Take over a transport from another protocol. `received` is the data that has already arrived for this one."""
@@ -95,6 +115,7 @@ class MessageWire(asyncio.BufferedProtocol):
         self._paused = True
         transport.set_protocol(self)
         transport.set_write_buffer_limits(high=WRITE_BUFFER_BYTES)
+        self._prefer_bbr(transport)
         self._early = memoryview(received)
         self._feed_early_data()
         self._resume()

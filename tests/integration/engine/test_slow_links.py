@@ -91,6 +91,7 @@ async def cluster(tmp_path: Path) -> AsyncIterator[Cluster]:
 def distant(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make TCP report a long round trip, which a relay on loopback cannot cause."""
     monkeypatch.setattr(MessageWire, "round_trip_seconds", lambda _: 0.5)
+    monkeypatch.setattr(MessageWire, "shortest_round_trip_seconds", lambda _: 0.5)
 
 
 async def test_a_read_that_outlasts_all_timeouts_finishes(cluster: Cluster) -> None:
