@@ -35,6 +35,7 @@ PAGES = (
     "control/node/",
     "control/node/cluster/",
     "control/node/trace/",
+    "control/node/usage/",
     "control/store/",
     "control/store/repair/",
     "control/store/1/change/",
@@ -46,12 +47,14 @@ PAGES = (
 
 
 UNSEEN_FIELDS = """
-const fields = 'form[id$=_form] :is(input:not([type=hidden]), select, textarea)';
+// Select2 hides the list that it replaces, and draws its search field as a part of its own box.
+const fields = 'form[id$=_form] :is(input:not([type=hidden]), select, textarea, .select2-selection)'
+    + ':not(.select2-hidden-accessible, .select2-search__field)';
 return [...document.querySelectorAll(fields)].filter(field => {
     const box = field.getBoundingClientRect(), style = getComputedStyle(field);
     const drawn = parseFloat(style.borderTopWidth) > 0 || style.backgroundColor !== 'rgba(0, 0, 0, 0)';
     return !drawn || box.width < 20 || box.left < 0 || box.right > document.documentElement.clientWidth;
-}).map(field => field.name)
+}).map(field => field.name ?? field.className)
 """
 
 

@@ -80,6 +80,10 @@ def _download(found: UsageReport) -> HttpResponse:
     return HttpResponse(spreadsheet.as_csv(found), content_type="text/csv; charset=utf-8", headers=headers)
 
 
+def _byte_hours(amount: int) -> str:
+    return f"{in_units(amount).removesuffix('s')}-hours"
+
+
 def _table(found: UsageReport) -> dict[str, Any]:
     keys = [key for key in found.query.keys if key != "tenant_id"]
     classes, lines = spreadsheet.storage_classes(found.lines), found.lines
@@ -92,7 +96,7 @@ def _table(found: UsageReport) -> dict[str, Any]:
 
     def figures(line: Line) -> list[tuple[str, str]]:
         texts = [
-            *(f"{in_units(line['byte_hours_by_class'].get(name, 0))}-hours" for name in classes),
+            *(_byte_hours(line["byte_hours_by_class"].get(name, 0)) for name in classes),
             *(count_text(line[name]) for name in REQUEST_COUNTERS),
             *(in_units(line[name]) for name in ("received_bytes", "sent_bytes")),
         ]
