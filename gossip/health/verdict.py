@@ -92,7 +92,8 @@ def decide(previous: Verdict, reports: Mapping[str, HealthReport], now: float) -
         if cause is None and any((node,) in impairments for node in subject):
             continue
         is_recovering = not (is_accepted or _is_confirmed(history, now, needed_seconds))
-        is_hung = cause is Cause.DRIVE and (reports[subject[0]].flush or Delay()).seconds >= HUNG_SECONDS
+        # The cause names only one of a machine's faults.
+        is_hung = not is_link and (reports[subject[0]].flush or Delay()).seconds >= HUNG_SECONDS
         impairments[subject] = Impairment(subject, history.cause, is_recovering, is_accepted, is_hung=is_hung)
     return Verdict(tuple(impairments.values()), histories, measured_since)
 

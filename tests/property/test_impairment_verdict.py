@@ -177,7 +177,8 @@ def test_a_link_in_a_large_cluster_is_not_blamed_before_all_have_probed_its_ends
 
 
 @pytest.mark.parametrize(("flush_seconds", "is_hung"), [(5.0, False), (15.0, True)])
-def test_only_a_long_stall_makes_a_drive_hung(flush_seconds: float, is_hung: bool) -> None:
-    reports = {**reports_of("abc"), "a": HealthReport(flush=Delay(flush_seconds))}
+@pytest.mark.parametrize(("delay", "cause"), [(0.0, Cause.DRIVE), (1.0, Cause.CPU)])
+def test_only_a_long_stall_makes_a_drive_hung(flush_seconds: float, is_hung: bool, delay: float, cause: Cause) -> None:
+    reports = {**reports_of("abc"), "a": HealthReport(flush=Delay(flush_seconds), scheduling=Delay(delay))}
     [impairment] = decide(decide(Verdict(), reports, 0), reports, 10).impairments
-    assert (impairment.cause, impairment.is_hung) == (Cause.DRIVE, is_hung)
+    assert (impairment.cause, impairment.is_hung) == (cause, is_hung)

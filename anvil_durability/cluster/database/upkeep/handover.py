@@ -51,7 +51,13 @@ _ETCD_PAUSE_SECONDS = 3.0
 
 
 def reason_to_leave(name: str, impairments: Collection[Impairment]) -> Impairment | None:
-    return next((each for each in impairments if name in each.names and not each.is_recovering), None)
+    """Return one of the node's current impairments. One that stops the primary comes first, because it waits least."""
+    reasons = (each for each in impairments if name in each.names and not each.is_recovering)
+    return max(reasons, key=_stops_primary, default=None)
+
+
+def _stops_primary(reason: Impairment) -> bool:
+    return reason.cause is Cause.BLOCKED or reason.is_hung
 
 
 def well_reached(view: MembershipView) -> set[str]:
@@ -176,7 +182,7 @@ class PrimaryHandover:
     def _admit(self, reason: Impairment, keys: GrantView) -> bool:
         if not self._may_move:
             is_admitted = False
-        elif reason.cause is Cause.BLOCKED or reason.is_hung:
+        elif _stops_primary(reason):
             is_admitted = self._own_limit.admit(reason.cause, time.monotonic())
         else:
             self._cluster_limit.merge(keys.handovers, time.time())

@@ -16,6 +16,7 @@ from anvil_durability.block_devices import IoCounters, io_counters
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
 from gossip.health.report import SLOW_SECONDS, Delay
+from gossip.health.verdict import HUNG_SECONDS
 
 logger = logging.getLogger("anvil_site.node.cluster.health.machine")
 
@@ -28,6 +29,8 @@ _FLUSHES = 8
 _STALL_SECONDS = 4.0
 """A single flush counts by itself once it has taken this long."""
 _OVERLOADED_STALL_SECONDS = 12.0
+_OVERLOADED_HUNG_SECONDS = 30.0
+"""A shorter stall under load is not reported as a hang, which would escape the cluster's limit on handovers."""
 _OVERLOADED_TASKS_PER_CORE = 2
 _LOAD_SAMPLES = 30
 _COUNTER_SAMPLES = 7
@@ -73,6 +76,8 @@ class MachineProbe:
         pending_seconds = 0.0 if began is None else time.monotonic() - began
         if self._is_overloaded():
             seconds = pending_seconds if pending_seconds >= _OVERLOADED_STALL_SECONDS else 0.0
+            if pending_seconds < _OVERLOADED_HUNG_SECONDS:
+                seconds = min(seconds, HUNG_SECONDS - 1)
         else:
             seconds = pending_seconds if pending_seconds >= _STALL_SECONDS else min(self._flushes.copy())
         # The thread's own wait for a processor is not the drive's fault.

@@ -65,6 +65,11 @@ def test_a_fault_that_has_ended_is_no_reason() -> None:
     assert reason_to_leave("a", [Impairment(("a",), Cause.SLOW, is_recovering=True, names=("a",))]) is None
 
 
+def test_a_fault_that_may_have_to_wait_does_not_hide_a_blocked_link() -> None:
+    busy, blocked = Impairment(("a",), Cause.CPU, names=("a",)), Impairment(("a", "b"), Cause.BLOCKED, names=("a", "b"))
+    assert reason_to_leave("a", [busy, blocked]) == blocked
+
+
 def test_a_fault_that_follows_the_primary_moves_it_ever_less_often() -> None:
     limit = HandoverLimit()
     assert [now for now in range(7000) if limit.admit(Cause.DRIVE, now)] == [0, 300, 3300, 6900]

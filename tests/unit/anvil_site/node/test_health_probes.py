@@ -30,6 +30,7 @@ from gossip.health.report import (
     pack_report,
     unpack_report,
 )
+from gossip.health.verdict import HUNG_SECONDS
 from tests.support.peers import PeerNode, running_region
 
 
@@ -105,6 +106,21 @@ def test_with_long_run_queues_the_counters_of_the_drive_decide(
     simulated = SimulatedMachine(tmp_path, monkeypatch, requests_per_second)
     simulated.runnable_tasks, simulated.drive_utilization = 5000, utilization
     assert any(map(simulated.is_slow_after_flush, [0.5] * 10)) == expected
+
+
+@pytest.mark.parametrize(("stall_seconds", "is_hung"), [(20, False), (40, True)])
+def test_load_explains_a_longer_stall_before_the_drive_counts_as_hung(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stall_seconds: int, is_hung: bool
+) -> None:
+    simulated, reported = SimulatedMachine(tmp_path, monkeypatch, requests_per_second=100), []
+
+    def stall(*_: object) -> None:
+        simulated.run(stall_seconds)
+        reported.append(simulated.probe.flush.seconds)
+
+    monkeypatch.setattr(machine.os, "write", stall)
+    simulated.probe.measure_flush()
+    assert (reported[0] >= SLOW_SECONDS, reported[0] >= HUNG_SECONDS) == (True, is_hung)
 
 
 def test_the_work_of_the_probe_is_no_scheduling_delay(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
