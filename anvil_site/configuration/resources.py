@@ -85,12 +85,12 @@ class Resources:
         return {"shared_buffers": f"{size}MB", "maintenance_work_mem": f"{max(min(64, size), size // 8)}MB"}
 
     def transfer_memory(self, workers: int, default_bytes: int, least_bytes: int) -> int:
-        """Return TRANSFER_MEMORY. A worker's batches take as much again.
+        """Return TRANSFER_MEMORY. A worker's batches take as much again, and the messages of peers half as much.
 
         Without a limit, the machine may be shared with other nodes and programs, so a node plans with a small part.
         """
         if self.memory_bytes:
-            share = (self._for_workers // workers - _IDLE_WORKER_BYTES) // 2
+            share = (self._for_workers // workers - _IDLE_WORKER_BYTES - self.cache_memory(workers)) * 2 // 5
         else:
             share = max(self._usable_bytes // _UNLIMITED_SHARE // workers, 64 * MIB)
         return min(default_bytes, max(share // MIB * MIB, least_bytes, (12 if self.is_small else 32) * MIB))
