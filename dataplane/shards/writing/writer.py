@@ -213,8 +213,10 @@ class BlobWriter:
         owner, needed_bytes = self._owner, size * COPIES_OF_A_SEGMENT
         if taken_bytes := owner.memory.try_take(needed_bytes):
             return taken_bytes
-        if last and size < self.segment_bytes:  # Small objects need not queue behind the segments of large ones.
-            self._held_bytes = owner.batch_memory.try_take(needed_bytes)
+        batches, is_small = owner.batch_memory, last and size < self.segment_bytes
+        # Full segments leave a quarter, so that small objects need not queue behind them.
+        if is_small or batches.free_bytes - needed_bytes >= batches.max_bytes // 4:
+            self._held_bytes = batches.try_take(needed_bytes)
         return 0 if self._held_bytes else await owner.memory.take(needed_bytes)
 
     def _begin_batch(self) -> None:

@@ -357,16 +357,17 @@ async def test_discarding_a_finished_blob_removes_its_shards() -> None:
     assert transport.kept() == []
 
 
-async def test_segments_in_flight_are_bounded() -> None:
+@pytest.mark.parametrize(("batch_mib", "fitting"), [(1, 2), (16, 5)])
+async def test_segments_in_flight_are_bounded(batch_mib: int, fitting: int) -> None:
     transport = MemoryTransport(6)
-    writer = ShardWriter(transport, ENVELOPE, WriteSettings(memory=MemoryShares(1 << 20)))
+    writer = ShardWriter(transport, ENVELOPE, WriteSettings(memory=MemoryShares(1 << 20)), BatchMemory(batch_mib << 20))
     stalled = asyncio.Event()
     for store in transport.stores.values():
         store.stalled = stalled
-    blobs = [writer.begin(1 << 20) for _ in range(3)]
+    blobs = [writer.begin(1 << 20) for _ in range(fitting + 1)]
     tasks = [asyncio.create_task(blob.write(bytes(1 << 20), last=True)) for blob in blobs]
     await until(lambda: writer.memory.waiting, "a segment waits for memory")
-    assert [task.done() for task in tasks] == [True, True, False]
+    assert [task.done() for task in tasks] == [True] * fitting + [False]
     small = writer.begin(10)
     await small.write(b"0123456789", last=True)  # It does not wait behind the large one.
     stalled.set()
