@@ -297,7 +297,10 @@ class PeerLink:
                 stream = await self._connect()
             if not self.network.is_congested:
                 self._streams.retire(partial(is_outdated, round_trip_seconds=stream.shortest_round_trip_seconds()))
-            self._streams.release(stream)
+            if self._streams.has_retired:
+                self._streams.release(stream)
+            else:
+                stream.abort()  # It has not reached its full rate, and would be used before the others.
 
     def _abandon_read(self, stream: PeerStream, *, is_bulk: bool) -> None:
         """Drain the response in the background, which is cheaper than a new connection unless the link is full."""

@@ -21,10 +21,10 @@ class Handshakes:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
         self.seconds = seconds
-        opened: dict[MessageWire, float] = {}
+        self.opened: dict[MessageWire, float] = {}
         monkeypatch.setattr(MessageWire, "round_trip_seconds", lambda _: 0.5)
         monkeypatch.setattr(
-            MessageWire, "shortest_round_trip_seconds", lambda wire: opened.setdefault(wire, self.seconds)
+            MessageWire, "shortest_round_trip_seconds", lambda wire: self.opened.setdefault(wire, self.seconds)
         )
         monkeypatch.setattr("dataplane.transport.peers.network_path.CHECK_SECONDS", 0)
 
@@ -41,9 +41,11 @@ async def test_only_a_slow_handshake_retires_connections(tmp_path: Path, monkeyp
         await write_shard(region)
         before = set(peer.connections)
         async with asyncio.timeout(60):
-            while len(peer.connections) < len(before) + 3:  # The slow responses make it check the path.
+            checked = len(handshakes.opened) + 6  # Each connection has two ends.
+            while len(handshakes.opened) < checked:  # The slow responses make it check the path.
                 await write_shard(region)
-            assert before <= peer.connections
+            await until(lambda: peer.connections <= before, "the connections of the checks have ended")
+            assert peer.connections
             handshakes.seconds = 0.5
             while before & peer.connections:
                 await write_shard(region)
