@@ -32,6 +32,7 @@ class FrameKind(enum.IntEnum):
 FRAME: Final = Struct(">BI")
 PAIR: Final = Struct(">QQ")
 LENGTH: Final = Struct(">I")
+_SMALL_OBJECT_BYTES: Final = 256 << 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +53,8 @@ class QueryChannel:
         self._read_lock = threading.Lock()
         self._send_lock = threading.Lock()
         self._size = 0
+        self._whole: bytes | None = None
+        """A small object, once it has been fetched. The header of a CSV is read before its rows."""
         self.scanned_bytes = self.processed_bytes = 0
         """The number of bytes read from the object, before and after decompression."""
 
@@ -67,8 +70,13 @@ class QueryChannel:
         if start >= stop:
             return b""
         with self._read_lock:
-            self.send_frame(FrameKind.WANTED, PAIR.pack(start, stop))
-            data = self._receive(stop - start)
+            if self._whole is None:
+                self.send_frame(FrameKind.WANTED, PAIR.pack(start, stop))
+                data = self._receive(stop - start)
+            else:
+                data = self._whole[start:stop]
+            if len(data) == self._size <= _SMALL_OBJECT_BYTES:
+                self._whole = data
             self.scanned_bytes += len(data)
             return data
 
@@ -83,11 +91,20 @@ class QueryChannel:
         return PAIR.pack(scanned, self.processed_bytes or scanned)
 
     def _receive(self, count: int) -> bytes:
-        data = bytearray(count)
-        view, received = memoryview(data), 0
-        while received < count:
-            got = self._connection.recv_into(view[received:])
-            if not got:
+        data = b""
+        while len(data) < count:
+            if not (more := self._connection.recv(count - len(data), socket.MSG_WAITALL)):
                 raise ConnectionError("the gateway has given this query up")
-            received += got
-        return bytes(data)
+            data += more
+        return data
+
+
+class ObjectInMemory(QueryChannel):
+    """A channel without a gateway, for a query on the process's own data."""
+
+    def __init__(self, data: bytes) -> None:
+        self._data = data
+        self.scanned_bytes = self.processed_bytes = 0
+
+    def read(self, start: int, stop: int) -> bytes:
+        return self._data[start:stop]

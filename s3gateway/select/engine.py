@@ -17,14 +17,14 @@ from fsspec import AbstractFileSystem
 from sqlglot import exp
 
 from dataplane.runtime.sandbox.fork_loop import set_resource_limits
-from s3gateway.select.channel import FrameKind, QueryChannel, QueryTask
+from s3gateway.select.channel import FrameKind, QueryChannel
 from s3gateway.select.conversions import as_output
 from s3gateway.select.errors import SelectError
 from s3gateway.select.expressions import SqlTranslator
 from s3gateway.select.json_table import JsonTable
 from s3gateway.select.object_input import ObjectInput
 from s3gateway.select.rows import CsvRowEncoder, JsonRowEncoder
-from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, ParquetInput
+from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, ParquetInput, SelectRequest
 from s3gateway.select.statement import SelectStatement, parse_statement
 from s3gateway.select.tables import REMOTE_FILE, CsvTable, ParquetTable, SelectTable
 from s3gateway.select.terms import FAILURE_PREFIX, SqlTerm
@@ -40,18 +40,15 @@ class _ObjectFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has
 
     protocol = "object"
     cachable = False
-
-    def __init__(self, feed: ObjectInput) -> None:
-        super().__init__()
-        self._feed = feed
+    feed: ObjectInput
 
     def _open(self, path: str, mode: str = "rb", **_options: Any) -> io.RawIOBase:
         if mode != "rb":
             raise PermissionError(path)
-        return self._feed.file
+        return self.feed.file
 
     def info(self, path: str, **_options: Any) -> dict[str, Any]:
-        return {"name": path, "size": self._feed.file_bytes, "type": "file"}
+        return {"name": path, "size": self.feed.file_bytes, "type": "file"}
 
     def glob(self, path: str, **_options: Any) -> list[str]:
         return [path]
@@ -60,13 +57,14 @@ class _ObjectFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has
         return datetime.fromtimestamp(0, UTC)
 
 
-def run(link: QueryChannel) -> None:
+def run(link: QueryChannel, engine: QueryEngine) -> None:
     """Receive a task, run its query, and send the rows or the error to the gateway."""
     task = link.task()
     # This is a backstop in case DuckDB exceeds its own memory limit.
     set_resource_limits(memory_bytes=task.memory_bytes + _OVERHEAD_BYTES, cpu_seconds=task.cpu_seconds)
     try:
-        query = SelectQuery(link, task)
+        engine.lock(task.memory_bytes)
+        query = SelectQuery(link, task.selection, task.size, engine)
         for payload in query.records():
             link.send_frame(FrameKind.RECORDS, payload)
     except SelectError as refusal:
@@ -77,32 +75,40 @@ def run(link: QueryChannel) -> None:
         link.send_frame(FrameKind.DONE, link.counted())
 
 
-def open_engine(feed: ObjectInput, task: QueryTask) -> duckdb.DuckDBPyConnection:
-    """Open a DuckDB connection that can access nothing but the object."""
-    engine = duckdb.connect(":memory:", config={"threads": "1", "memory_limit": f"{task.memory_bytes >> 20}MiB"})
-    engine.register_filesystem(_ObjectFileSystem(feed))
-    for setting in (
-        "autoinstall_known_extensions = false",
-        "autoload_known_extensions = false",
-        "temp_directory = ''",
-        "TimeZone = 'UTC'",
-        "integer_division = true",
-        f"allowed_paths = ['{REMOTE_FILE}']",
-        "enable_external_access = false",
-        "lock_configuration = true",
-    ):
-        engine.execute(f"SET {setting}")
-    return engine
+class QueryEngine:
+    """A DuckDB database that can access nothing but the object of its query.
+
+    It has no threads, so the fork server can open it once, and each query's process starts with a copy of it.
+    """
+
+    def __init__(self) -> None:
+        self.files = _ObjectFileSystem()
+        self.connection = duckdb.connect(":memory:", config={"threads": "1", "async_threads": "0"})
+        self.connection.register_filesystem(self.files)
+        for setting in (
+            "autoinstall_known_extensions = false",
+            "autoload_known_extensions = false",
+            "temp_directory = ''",
+            "TimeZone = 'UTC'",
+            "integer_division = true",
+            f"allowed_paths = ['{REMOTE_FILE}']",
+            "enable_external_access = false",
+        ):
+            self.connection.execute(f"SET {setting}")
+
+    def lock(self, memory_bytes: int) -> None:
+        """Limit the memory, and forbid all further changes to the configuration."""
+        self.connection.execute(f"SET memory_limit = '{memory_bytes >> 20}MiB'; SET lock_configuration = true")
 
 
 class SelectQuery:
     """A prepared S3 Select query. Errors in the client's SQL or object raise `SelectError`."""
 
-    def __init__(self, link: QueryChannel, task: QueryTask) -> None:
-        self._selection = task.selection
-        statement = parse_statement(task.selection.expression)
-        self._feed = ObjectInput(link, task.selection, task.size)
-        self._engine = open_engine(self._feed, task)
+    def __init__(self, link: QueryChannel, selection: SelectRequest, size: int, engine: QueryEngine) -> None:
+        self._selection = selection
+        statement = parse_statement(selection.expression)
+        self._feed = engine.files.feed = ObjectInput(link, selection, size)
+        self._engine = engine.connection
         try:
             self._table = self._open_table(statement)
             self._names, self._sql = self._translate(statement)

@@ -1,6 +1,7 @@
-"""The fork server for queries, which preloads DuckDB and the SQL parser.
+"""The fork server for queries, which holds an open DuckDB database and the SQL parser.
 
 Forking starts a query within milliseconds and isolates its memory, so that a crash cannot affect other requests.
+The server itself never sees a client's expression or data.
 """
 
 from __future__ import annotations
@@ -11,21 +12,38 @@ import socket
 import threading
 import traceback
 from contextlib import suppress
+from functools import partial
+from itertools import product
 from typing import Final, NoReturn
 
 from dataplane.runtime.sandbox.fork_loop import run_fork_server
 from s3gateway.select import engine
-from s3gateway.select.channel import FrameKind, QueryChannel
+from s3gateway.select.channel import FrameKind, ObjectInMemory, QueryChannel
+from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, SelectRequest
 
 HEARTBEAT_SECONDS: Final = 1.0
+_SAMPLES: Final = ((CsvInput("USE"), b"a,b\nx,1\n"), (JsonInput(lines=True), b'{"a": "x", "b": 1}\n'))
+_SAMPLE_EXPRESSIONS: Final = (
+    "SELECT COUNT(*) FROM S3Object",
+    "SELECT s.a FROM S3Object s WHERE s.a = 'x' AND s.b > 0 AND CAST(s.b AS INT) < 2",
+)
 
 
-def _serve(connection: socket.socket) -> NoReturn:
+def _prepared_engine() -> engine.QueryEngine:
+    """Open the engine and run sample queries, so that what the libraries set up on first use is inherited too."""
+    prepared = engine.QueryEngine()
+    for (source, data), expression in product(_SAMPLES, _SAMPLE_EXPRESSIONS):
+        selection = SelectRequest(expression, source, CsvOutput())
+        list(engine.SelectQuery(ObjectInMemory(data), selection, len(data), prepared).records())
+    return prepared
+
+
+def _serve(prepared: engine.QueryEngine, connection: socket.socket) -> NoReturn:
     status = 1
     try:
         link = QueryChannel(connection)
         threading.Thread(target=_watch, args=(connection, link), daemon=True).start()
-        engine.run(link)
+        engine.run(link, prepared)
         status = 0
     except ConnectionError:
         pass  # The gateway canceled the query.
@@ -47,4 +65,4 @@ def _watch(connection: socket.socket, link: QueryChannel) -> None:
 
 
 if __name__ == "__main__":
-    run_fork_server(_serve)
+    run_fork_server(partial(_serve, _prepared_engine()))

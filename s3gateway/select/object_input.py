@@ -14,7 +14,8 @@ import io
 import os
 import zlib
 from collections.abc import Callable, Iterator
-from typing import IO, Any, Final
+from itertools import chain
+from typing import IO, Any, Final, NamedTuple
 
 from s3gateway.select.channel import QueryChannel
 from s3gateway.select.errors import SelectError
@@ -26,6 +27,8 @@ MAX_HEAD_BYTES: Final = 1 << 20
 """AWS's maximum record size, which limits how much is read to find the first record."""
 _HOPELESS_RECORD_BYTES: Final = 64 << 20
 """A length far above every limit on records. DuckDB enforces the exact limits."""
+MAX_KEPT_BYTES: Final = 64 << 20
+"""Up to this size, data that was read to measure it stays in memory, and is not decompressed a second time."""
 
 
 class RemoteFile(io.RawIOBase):
@@ -57,10 +60,13 @@ class RemoteFile(io.RawIOBase):
 
 
 class IteratorFile(io.RawIOBase):
-    """A file backed by an iterator of pieces, which can be read only once and sequentially."""
+    """A file backed by an iterator of pieces, which can be read only once and sequentially.
 
-    def __init__(self, pieces: Iterator[bytes], feed: ObjectInput) -> None:
-        self._pieces, self._feed = pieces, feed
+    With `short_reads`, a read returns one piece at most. That saves copies of many megabytes in fresh memory.
+    """
+
+    def __init__(self, pieces: Iterator[bytes], feed: ObjectInput, *, short_reads: bool) -> None:
+        self._pieces, self._feed, self._short_reads = pieces, feed, short_reads
         self._ahead = b""
         self._position = 0
 
@@ -79,18 +85,25 @@ class IteratorFile(io.RawIOBase):
         return self._position
 
     def read(self, size: int = -1, /) -> bytes:
-        found, length = [self._ahead], len(self._ahead)
+        found = io.BytesIO()
         try:
-            while length < size and (piece := next(self._pieces, b"")):
-                found.append(piece)
-                length += len(piece)
+            while found.tell() < size and (piece := self._ahead or next(self._pieces, b"")):
+                wanted = size - found.tell()
+                found.write(piece[:wanted])
+                self._ahead = piece[wanted:]
+                if self._short_reads:
+                    break
         except SelectError as refusal:
             self._feed.failure = refusal
             raise OSError(refusal.code) from None
-        data = b"".join(found)
-        self._ahead = data[size:]
-        self._position += min(size, length)
-        return data[:size]
+        self._position += found.tell()
+        return found.getvalue()
+
+
+class _KeptPiece(NamedTuple):
+    data: bytes
+    scanned_bytes: int
+    """The bytes of the object that were fetched since the previous piece."""
 
 
 class ObjectInput:
@@ -103,6 +116,8 @@ class ObjectInput:
         self.file: io.RawIOBase = RemoteFile(link, 0, size)
         self.file_bytes = size
         """The size of `file`, the only file that DuckDB can open."""
+        self._measured_bytes: int | None = None
+        self._kept: list[_KeptPiece] | None = None
 
     def forget(self) -> None:
         """Reset the byte counters before the data is read again, so that it is counted only once."""
@@ -116,6 +131,16 @@ class ObjectInput:
 
     def open(self) -> Iterator[bytes]:
         """Yield the decompressed data. With a scan range, yield only the whole records that start within it."""
+        if self._kept is None:
+            yield from self._fetch()
+            return
+        for piece in self._kept:
+            self._link.scanned_bytes += piece.scanned_bytes
+            self._link.processed_bytes += len(piece.data)
+            if piece.data:
+                yield piece.data
+
+    def _fetch(self) -> Iterator[bytes]:
         scan = self._selection.scan_range
         if scan is None:
             yield from self._read_decompressed(0, self._size)
@@ -147,20 +172,30 @@ class ObjectInput:
         self.failure = None
         size = self._size
         if self._selection.compression != "NONE" or self._selection.scan_range is not None:
-            size = self._measure()
+            if self._measured_bytes is None:
+                self._measured_bytes = self._measure()
+            size = self._measured_bytes
             self.forget()
-        self.file, self.file_bytes = IteratorFile(pieces, self), max(0, size - skipped)
+        # DuckDB's reader of JSON asks again after a short read, and that of CSV fails.
+        self.file = IteratorFile(pieces, self, short_reads=isinstance(self._selection.source, JsonInput))
+        self.file_bytes = max(0, size - skipped)
 
     def _measure(self) -> int:
         """Return the size of the data. A record that is far too long is refused without decompressing the rest."""
         source, delimiter = self._selection.source, self._delimiter()[-1:]
         has_lines = not isinstance(source, JsonInput) or source.lines
         size = unbroken_bytes = 0
-        for piece in self.open():
+        kept, scanned = [], self._link.scanned_bytes
+        for piece in chain(self._fetch(), [b""]):  # The end can be found by one more fetch.
             size += len(piece)
+            kept.append(_KeptPiece(piece, self._link.scanned_bytes - scanned))
+            scanned = self._link.scanned_bytes
+            if size > MAX_KEPT_BYTES:
+                kept.clear()
             unbroken_bytes = 0 if delimiter in piece else unbroken_bytes + len(piece)
             if has_lines and unbroken_bytes > _HOPELESS_RECORD_BYTES:
                 raise SelectError("OverMaxRecordSize")
+        self._kept = kept or None
         return size
 
     def _delimiter(self) -> bytes:

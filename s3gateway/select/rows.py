@@ -25,6 +25,13 @@ _decode: Final = json.JSONDecoder(parse_float=_JsonNumber, parse_int=_JsonNumber
 _encode: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 
+def _decode_field(text: str) -> Any:
+    """Like `_decode`, but strings without escapes and natural numbers need no parser."""
+    if text[0] == '"' == text[-1] and "\\" not in text:
+        return text[1:-1]
+    return text if text.isdecimal() else _decode(text)
+
+
 def _to_text(value: Any) -> str:
     """Convert a value that JSON has no type for to a string. Timestamps use ISO 8601 in UTC."""
     if isinstance(value, datetime):
@@ -104,7 +111,7 @@ class CsvRowEncoder:
     def encode(self, rows: Iterable[Sequence[Any]]) -> bytes:
         output, lines = self._output, []
         for row in rows:
-            values = [_decode(value) if raw and value else value for raw, value in zip(self._raw, row, strict=True)]
+            values = [_decode_field(text) if raw and text else text for raw, text in zip(self._raw, row, strict=True)]
             if self._whole:
                 values = list(values[0].values()) if isinstance(values[0], dict) else values
             fields = [value if isinstance(value, str) else _csv(value) for value in values]

@@ -15,10 +15,11 @@ import pytest
 
 from dataplane.errors import Overloaded
 from dataplane.runtime.fairness.requester import Requester, current_requester
-from s3gateway.select.channel import FrameKind, QueryTask
-from s3gateway.select.engine import open_engine
+from s3gateway.select.channel import PAIR, FrameKind
+from s3gateway.select.engine import QueryEngine
+from s3gateway.select.object_input import MAX_KEPT_BYTES
 from s3gateway.select.queries import QueryLimits, QueryProcessError, QueryRunner
-from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, ParquetInput, SelectRequest
+from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, SelectRequest
 from tests.support.process_tree import children_of, command_line_of
 from tests.support.waiting import until
 
@@ -84,6 +85,39 @@ async def test_an_endless_compressed_line_is_refused_early(queries: QueryRunner)
     assert told[-1][1].startswith(b"OverMaxRecordSize")
 
 
+async def answer(queries: QueryRunner, request: SelectRequest, data: bytes) -> tuple[bytes, tuple[int, int], int]:
+    """Return the records, the reported bytes before and after decompression, and the bytes that were fetched."""
+    fetched = []
+
+    async def read_data(start: int, stop: int) -> AsyncGenerator[bytes]:
+        fetched.append(stop - start)
+        yield data[start:stop]
+
+    told = [frame async for frame in queries.run(request, len(data), read_data)]
+    assert told[-1][0] is FrameKind.DONE, told[-1]
+    records = b"".join(payload for kind, payload in told if kind is FrameKind.RECORDS)
+    return records, PAIR.unpack(told[-1][1]), sum(fetched)
+
+
+@pytest.mark.parametrize(("plain_bytes", "passes"), [(8 << 20, 1), (MAX_KEPT_BYTES + (1 << 20), 2)])
+async def test_a_compressed_object_is_fetched_once_unless_it_is_large(plain_bytes: int, passes: int) -> None:
+    data = gzip.compress(b'{"a": "%b"}\n' % (b"x" * 1014) * (plain_bytes >> 10), 1)
+    request = SelectRequest("SELECT COUNT(*) FROM S3Object", JsonInput(lines=True), CsvOutput(), compression="GZIP")
+    expected = (b"%d\n" % (plain_bytes >> 10), (len(data), plain_bytes), passes * len(data))
+    queries = QueryRunner()
+    try:
+        assert await answer(queries, request, data) == expected
+    finally:
+        await queries.close()
+
+
+async def test_a_query_inherits_no_data_and_no_threads(queries: QueryRunner) -> None:
+    """Each object has the same path in DuckDB, and these have the same size as the fork server's sample."""
+    for data in (b"c,d\ny,2\n", b"e,f\nz,3\n"):
+        assert await answer(queries, selection("SELECT * FROM S3Object"), data) == (data, (8, 8), 8)
+    assert len(os.listdir(f"/proc/{fork_server()}/task")) == 1, "a lock of another thread would stay locked in a fork"
+
+
 async def test_a_lost_query_takes_nobody_along(queries: QueryRunner) -> None:
     counting = selection("SELECT COUNT(*) FROM S3Object")
     with pytest.raises(QueryProcessError):
@@ -121,8 +155,9 @@ async def test_memory_has_a_bound(queries: QueryRunner, expression: str) -> None
 
 @pytest.fixture(scope="module")
 def engine() -> Any:
-    task = QueryTask(SelectRequest("", ParquetInput(), CsvOutput()), 0, 64 << 20, 1)
-    return open_engine(None, task)  # type: ignore[arg-type]  # nothing reads the object
+    opened = QueryEngine()
+    opened.lock(64 << 20)
+    return opened.connection
 
 
 @pytest.mark.parametrize(
