@@ -269,7 +269,7 @@ PEERS ?=
 # Some systems put the host's name into the environment as NAME.
 BENCHMARK := $(or $(if $(filter command line,$(origin NAME)),$(NAME)),bench)
 BENCH_STAMP := $(if $(filter bench limits list profile,$(BENCHMARK)),$(SERVE_STAMP),$(DEV_STAMP))
-BENCH_TOOLS := $(if $(filter compression-cost iceberg-speed move-cost pack-cost rebuild-speed,$(BENCHMARK)),other-stores)
+BENCH_TOOLS := $(if $(filter compression-cost iceberg-speed move-cost pack-cost rebuild-speed sweep,$(BENCHMARK)),other-stores)
 
 .PHONY: bench
 bench: $(BENCH_STAMP) $(BENCH_TOOLS) ## Measure a fresh node (PEERS=minio adds others), or run the benchmark NAME; NAME=list lists them

@@ -72,13 +72,18 @@ def in_same_shape(peer: Peer) -> Peer:
 
 def _minio_with_tls(program: str, folder: Path, nodes: int, *, encrypted: bool) -> Start:
     start = start_minio(program, folder, nodes, encrypted=encrypted, drives_per_node=DRIVES, max_parity=PARITY)
+    return with_minio_tls(start, folder)
+
+
+def with_minio_tls(start: Start, folder: Path) -> Start:
+    """Return MinIO's commands with a certificate of a new authority, whose own is `authority.pem` in `folder`."""
     authority, certificates = Authority(folder), folder / "certificates"
     authority.issue(certificates, start.address)
     authority.trust_in(certificates)
     (certificates / "tls.crt").rename(certificates / "public.crt")
     (certificates / "tls.key").rename(certificates / "private.key")
     commands = [
-        [program, "--certs-dir", str(certificates), *(word.replace("http://", "https://") for word in command[1:])]
-        for command in start.commands
+        [program, "--certs-dir", str(certificates), *(word.replace("http://", "https://") for word in words)]
+        for program, *words in start.commands
     ]
     return replace(start, commands=commands, tls=authority.client_context())

@@ -21,11 +21,13 @@ CADDYFILE = """
     admin off
     auto_https off
     grace_period 1s
+    default_bind 127.0.0.1
     servers {{
-        protocols h1 h2c
+        protocols {protocols}
     }}
 }}
-http://127.0.0.1:{port} {{
+{site}://127.0.0.1:{port} {{
+    {tls}
     reverse_proxy {upstreams} {{
         lb_try_duration 10s
         {health}
@@ -43,14 +45,22 @@ def _accepts(port: int) -> bool:
 
 
 @contextmanager
-def caddy(*upstream_ports: int, port: int = 0, scheme: str = "h2c", health_path: str = "") -> Iterator[int]:
-    """Its port; HTTP/1.1 and h2c on the outside. With `health_path` it looks there which upstreams to use."""
+def caddy(
+    *upstream_ports: int, port: int = 0, scheme: str = "h2c", health_path: str = "", certificates: Path | None = None
+) -> Iterator[int]:
+    """Its port; HTTP/1.1 and h2c on the outside. With `health_path` it looks there which upstreams to use.
+
+    With `certificates`, a folder with `tls.crt` and `tls.key`, it serves HTTPS instead.
+    """
+    outside = {"site": "http", "protocols": "h1 h2c", "tls": ""}
+    if certificates:
+        outside = {"site": "https", "protocols": "h1 h2", "tls": f"tls {certificates}/tls.crt {certificates}/tls.key"}
     port = port or free_ports(1)[0]
     upstreams = " ".join(f"{scheme}://127.0.0.1:{upstream}" for upstream in upstream_ports)
     health = f"health_uri {health_path}\n        health_interval 50ms" if health_path else ""
     with tempfile.TemporaryDirectory() as directory:
         config = Path(directory) / "Caddyfile"
-        config.write_text(CADDYFILE.format(port=port, upstreams=upstreams, health=health))
+        config.write_text(CADDYFILE.format(port=port, upstreams=upstreams, health=health, **outside))
         with open(Path(directory) / "log", "w+b") as log:
             process = subprocess.Popen(
                 [CADDY, "run", "--config", config, "--adapter", "caddyfile"],
