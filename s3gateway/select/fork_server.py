@@ -11,6 +11,7 @@ import select
 import socket
 import threading
 import traceback
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import product
@@ -22,7 +23,10 @@ from s3gateway.select.channel import FrameKind, ObjectInMemory, QueryChannel
 from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, SelectRequest
 
 HEARTBEAT_SECONDS: Final = 1.0
-_SAMPLES: Final = ((CsvInput("USE"), b"a,b\nx,1\n"), (JsonInput(lines=True), b'{"a": "x", "b": 1}\n'))
+_SAMPLES: Final[Sequence[tuple[CsvInput | JsonInput, bytes]]] = (
+    (CsvInput("USE"), b"a,b\nx,1\n"),
+    (JsonInput(lines=True), b'{"a": "x", "b": 1}\n'),
+)
 _SAMPLE_EXPRESSIONS: Final = (
     "SELECT COUNT(*) FROM S3Object",
     "SELECT s.a FROM S3Object s WHERE s.a = 'x' AND s.b > 0 AND CAST(s.b AS INT) < 2",
