@@ -28,7 +28,6 @@ _MODULES: Final = (buckets, objects, queries, extensions, minio_admin, commands,
 CASES: Final = (*(case for module in _MODULES for case in module.cases()), *rest.large_cases())
 
 NOT_TIMED: Final = {
-    "sts:AssumeRoleWithWebIdentity": "It needs an OpenID provider, and the sweep starts none.",
     "sts:AssumeRoleWithLDAPIdentity": "It needs an LDAP server, and the sweep starts none.",
 }
 """The reason for each operation that has no case."""

@@ -83,7 +83,7 @@ class _Connection(asyncio.Protocol):
 
     def exchange(self, request: HttpRequest) -> asyncio.Future[Answer]:
         self._request, self._answer = request, Answer()
-        self._parser = httptools.HttpResponseParser(self)  # type: ignore[arg-type]  # the other callbacks are optional
+        self._parser = httptools.HttpResponseParser(self)
         self._done = asyncio.get_running_loop().create_future()
         if len(request.body) <= _JOIN_BYTES:
             self.transport.write(request.head + request.body)

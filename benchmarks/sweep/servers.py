@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from benchmarks.bench.peers import Peer, running_peer
 from benchmarks.bench.process_cost import settle
@@ -15,6 +15,7 @@ from benchmarks.bench.started import target_of
 from benchmarks.bench.target import Target
 from tests.support.node_process import RunningNode, running_node
 from tests.support.programs.caddy import caddy
+from tests.support.programs.open_id import OpenIdIssuer
 from tests.support.tls import Authority, running_tls_node
 
 ANVIL: Final = "anvil"
@@ -35,6 +36,8 @@ class Server:
     """The node, if the server is Anvil."""
     console: Target | None = None
     """The node's port for the REST API. Caddy does not stand before it."""
+    issuer: OpenIdIssuer | None = None
+    """An OpenID provider from which the node may fetch keys."""
 
     @property
     def name(self) -> str:
@@ -63,10 +66,17 @@ def running_servers(transport: str, peers: Mapping[Peer, str], folder: Path) -> 
 @contextmanager
 def _anvil(folder: Path, *, tls: bool) -> Iterator[Server]:
     with ExitStack() as stack:
-        secure = stack.enter_context(running_tls_node(folder, stores=STORES, workers=WORKERS)) if tls else None
-        node = secure.process if secure else stack.enter_context(running_node(folder, stores=STORES, workers=WORKERS))
-        target = replace(target_of(node, ANVIL, disposable=True), tls=secure and secure.authority.client_context())
-        yield Server(target, folder, secure and secure.authority.file, node, replace(target, port=node.admin_port))
+        issuer = stack.enter_context(OpenIdIssuer())
+        shape: dict[str, Any] = {
+            "stores": STORES,
+            "workers": WORKERS,
+            "options": {"OIDC_PLAIN_HTTP_ISSUERS": issuer.url},
+        }
+        secure = stack.enter_context(running_tls_node(folder, **shape)) if tls else None
+        node = secure.process if secure else stack.enter_context(running_node(folder, **shape))
+        authority, trust = (secure.authority.file, secure.authority.client_context()) if secure else (None, None)
+        target = replace(target_of(node, ANVIL, disposable=True), tls=trust)
+        yield Server(target, folder, authority, node, replace(target, port=node.admin_port), issuer)
 
 
 @contextmanager

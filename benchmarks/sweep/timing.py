@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import subprocess
 import statistics
 import time
 from collections import defaultdict
@@ -20,7 +21,7 @@ from benchmarks.sweep.scene import BATCH, Case, Requests, Scene
 
 MIN_BATCH: Final = 8
 BATCH_TIMEOUT_SECONDS: Final = 120
-_FAILURES: Final = (WrongAnswer, TargetRefused, ClientError, BotoCoreError, OSError)
+_FAILURES: Final = (WrongAnswer, TargetRefused, ClientError, BotoCoreError, OSError, subprocess.TimeoutExpired)
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,9 +11,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from benchmarks.bench.peers import INSTALLED
+from benchmarks.bench.target import CALL_TIMEOUT_SECONDS
 from benchmarks.sweep.cases.minio_admin import new_user, remove_later
 from benchmarks.sweep.client import Client, WrongAnswer, require_text
 from benchmarks.sweep.scene import SIZES, Case, Requests, Scene, content
@@ -33,8 +34,11 @@ class Command:
         """A command makes its own connections."""
 
     async def send(self, client: Client) -> subprocess.CompletedProcess[bytes]:
-        run = partial(subprocess.run, stdin=subprocess.DEVNULL, capture_output=True, check=False, timeout=100)
-        return await asyncio.to_thread(run, self.words, env=self.environment)
+        return await asyncio.to_thread(self._run)
+
+    def _run(self) -> subprocess.CompletedProcess[bytes]:
+        streams: dict[str, Any] = {"stdin": subprocess.DEVNULL, "capture_output": True}
+        return subprocess.run(self.words, env=self.environment, check=False, timeout=CALL_TIMEOUT_SECONDS, **streams)
 
     def check(self, answer: subprocess.CompletedProcess[bytes]) -> None:
         if answer.returncode:
@@ -73,7 +77,7 @@ def _command(scene: Scene, ours: str, theirs: str, shows: str, verify: Callable[
 
 def _reading(ours: str, theirs: str, shows: str, scene: Scene) -> Requests:
     """`{bucket}`, `{listed}` and `{user}` stand for the names of shared data, `{healthy}` for a state."""
-    names = {
+    names: dict[str, Callable[[], str]] = {
         "bucket": lambda: scene.bucket,
         "listed": lambda: scene.listed_bucket,
         "user": lambda: scene.shared(new_user),

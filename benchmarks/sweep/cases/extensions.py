@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import cycle, repeat
 from typing import Final
@@ -86,7 +86,7 @@ def _delete_group(scene: Scene) -> Requests:
 
 
 def cases() -> Iterator[Case]:
-    for name, requests in {
+    by_name: dict[str, Callable[[Scene], Requests]] = {
         "ListenNotification": partial(_listen, everywhere=False),
         "ListenAllBuckets": partial(_listen, everywhere=True),
         "SearchObjects": _search,
@@ -99,5 +99,6 @@ def cases() -> Iterator[Case]:
         "DeletePersonalDb": _delete_group,
         "GetPersonalDbProjections": partial(_of_group, "GET", _PROJECTIONS, b"", '"projections"'),
         "PutPersonalDbProjections": partial(_of_group, "PUT", _PROJECTIONS, b"{}", '"projections"'),
-    }.items():
+    }
+    for name, requests in by_name.items():
         yield Case(f"s3:{name}", requests, compared=False)

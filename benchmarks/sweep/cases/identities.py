@@ -104,7 +104,7 @@ class _Entities:
 
     def _parameters(self, operation: str) -> dict[str, Any]:
         name, change, policy = self.name, next(self._changes), f"{self._account}:policy/{self.name}"
-        values = {
+        values: dict[str, Any] = {
             **{f"{kind}Name": name for kind in (*_KINDS, "Policy")},
             "PolicyArn": policy,
             "PolicyDocument": _document(Sid=f"S{change}", Action="s3:GetObject", Resource=f"arn:aws:s3:::{name}/*"),
@@ -159,7 +159,7 @@ def _write(operation: str, scene: Scene) -> Requests:
         yield entities.request(operation)
 
 
-def _session(operation: str, shows: str, scene: Scene, **parameters: Any) -> Requests:
+def _session(operation: str, shows: str, scene: Scene, /, **parameters: Any) -> Requests:
     return repeat(scene.request(f"sts:{operation}", **parameters).expect(shows))
 
 
@@ -170,6 +170,17 @@ def _assume_role(scene: Scene) -> Requests:
     return repeat(scene.request("sts:AssumeRole", signer, RoleArn=arn, RoleSessionName="sweep").expect("SessionToken"))
 
 
+def _assume_role_with_token(scene: Scene) -> Requests:
+    signer, issuer = new_tenant(scene), scene.server.issuer
+    assert issuer is not None
+    provider = scene.call(f"iam:Create{_PROVIDER}", signer, Url=issuer.url, ClientIDList=["sweep"])[f"{_PROVIDER}Arn"]
+    ann = {"StringEquals": {f"{issuer.url.removeprefix('http://')}:sub": "ann"}}
+    trust = _document(Action="sts:AssumeRoleWithWebIdentity", Principal={"Federated": provider}, Condition=ann)
+    arn = scene.call("iam:CreateRole", signer, RoleName="sweep", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+    asked = {"RoleArn": arn, "RoleSessionName": "ann", "WebIdentityToken": issuer.token(sub="ann", aud="sweep")}
+    return _session("AssumeRoleWithWebIdentity", "<SessionToken>", scene, **asked)
+
+
 def cases() -> Iterator[Case]:
     for operation in operations()["iam"]:
         reads = operation.startswith(("Get", "List"))
@@ -178,6 +189,7 @@ def cases() -> Iterator[Case]:
     for operation in ("ListUsers", "ListGroups", "ListRoles", "ListPolicies"):
         yield Case(f"iam:{operation} {_MANY}", partial(_read, operation, _MANY), slow=True, compared=False)
     yield Case("sts:AssumeRole role", _assume_role, compared=False)
+    yield Case("sts:AssumeRoleWithWebIdentity", _assume_role_with_token, compared=False)
     # MinIO has no roles. Its clients send a placeholder, and get a session with their own rights.
     placeholder = {"RoleArn": "arn:xxx:xxx:xxx:xxxx", "RoleSessionName": "sweep"}
     yield Case("sts:AssumeRole own rights", partial(_session, "AssumeRole", "SessionToken", **placeholder))
