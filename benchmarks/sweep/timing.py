@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import subprocess
 import statistics
+import subprocess
 import time
 from collections import defaultdict
 from collections.abc import Sequence

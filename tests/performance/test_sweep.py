@@ -22,6 +22,7 @@ from benchmarks.sweep.scene import Case, Requests, Scene
 from benchmarks.sweep.servers import ANVIL, Server
 from benchmarks.sweep.timing import Effort, Timings, time_case
 from tests.support.node_process import ROOT
+from tests.support.programs.other_stores import program
 
 
 def test_every_operation_has_a_case_or_a_reason() -> None:
@@ -116,7 +117,7 @@ def test_the_report_begins_with_the_worst_ratio() -> None:
 def test_a_feature_of_each_api_is_timed_through_caddy(tmp_path: Path) -> None:
     names = ("s3:HeadObject", "iam:GetUser", "grpc:HeadObject", "rest:regions", "command:stat")
     command = [sys.executable, "-m", "benchmarks.sweep", "--only", f"^({'|'.join(names)})$", "--transports", "caddy"]
-    command += ["--rounds", "1", "--seconds", "0", "--peers", REFERENCE]
+    command += ["--rounds", "1", "--seconds", "0", "--peers", f"{REFERENCE}={program('minio')}"]
     output = tmp_path / "report.md"
     with output.open("wb") as file, subprocess.Popen(command, cwd=ROOT, stdout=file) as sweep:
         try:
