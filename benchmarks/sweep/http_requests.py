@@ -106,7 +106,7 @@ class _Connection(asyncio.Protocol):
 
     def on_headers_complete(self) -> None:
         self._answer.status = self._parser.get_status_code()
-        if self._request.head.startswith(b"HEAD "):
+        if self._request.head.startswith(b"HEAD ") or (self._request.endless and not self._request.text):
             self.on_message_complete()
 
     def on_body(self, piece: bytes) -> None:

@@ -19,12 +19,16 @@ WORD: Final = "anvil"
 """A word that one in ten documents of `indexed_bucket` contains."""
 
 
-def _listen(scene: Scene, *, everywhere: bool) -> Requests:
+def _listen(scene: Scene) -> Requests:
     """Yield requests that open a watch. They end with its first event, which tells of an existing object."""
     query = {"events": "s3:ObjectCreated:*", "initial": "true", "prefix": "1KiB"}
-    bucket = scene.bucket
-    request = scene.raw_request("GET", "" if everywhere else bucket, query, headers={"accept": "text/event-stream"})
+    request = scene.raw_request("GET", scene.bucket, query, headers={"accept": "text/event-stream"})
     return repeat(request.expect("1KiB", endless=True))
+
+
+def _listen_everywhere(scene: Scene) -> Requests:
+    """This watch has no initial events, so the requests end with the headers that accept it."""
+    return repeat(scene.raw_request("GET", "", {"events": "s3:ObjectCreated:*"}).expect(endless=True))
 
 
 def indexed_bucket(scene: Scene) -> str:
@@ -77,7 +81,7 @@ def _submit(scene: Scene) -> Requests:
     while True:
         key, head = new_group(scene)
         query = _GROUP | {"index": "2", "previous": head}
-        yield scene.raw_request("POST", f"{scene.bucket}/{key}", query, CHANGESET).expect('"hash"')
+        yield scene.raw_request("POST", f"{scene.bucket}/{key}", query, CHANGESET).expect('"signature"')
 
 
 def _delete_group(scene: Scene) -> Requests:
@@ -87,8 +91,8 @@ def _delete_group(scene: Scene) -> Requests:
 
 def cases() -> Iterator[Case]:
     by_name: dict[str, Callable[[Scene], Requests]] = {
-        "ListenNotification": partial(_listen, everywhere=False),
-        "ListenAllBuckets": partial(_listen, everywhere=True),
+        "ListenNotification": _listen,
+        "ListenAllBuckets": _listen_everywhere,
         "SearchObjects": _search,
         "GetSearchIndex": _get_index,
         "PutSearchIndex": _put_index,
