@@ -1,10 +1,11 @@
-"""Measures the memory, CPU time, wake-ups and SQL statements of an idle node or cluster.
+"""Measures the memory, CPU time, wake-ups, SQL statements and network traffic of an idle node or cluster.
 
     python -m benchmarks.idle_cost [--seconds 60] [--settle 60] [--statements 10] [--stores 6] [--burst]
     python -m benchmarks.idle_cost --nodes 6
     python -m benchmarks.idle_cost --production
 
-Statements are counted in a second period of the same length, because logging them uses CPU time.
+Statements are counted in a second period of the same length, because logging them uses CPU time. The traffic is
+measured with --production, and needs root, because each node gets a network namespace.
 """
 
 from __future__ import annotations
@@ -30,6 +31,8 @@ from anvil_durability.databases.postgres import socket_url
 from benchmarks.bench import production
 from benchmarks.bench.process_cost import TICKS_PER_SECOND, let_pass
 from benchmarks.node_memory import memory_by_process
+from tests.support.cluster.network import why_not_isolated
+from tests.support.cluster.production import production_cluster
 from tests.support.node_process import PRESENT, RunningNode, running_node
 from tests.support.programs.local_cluster import local_cluster
 
@@ -96,6 +99,14 @@ def _wakeups(pid: int) -> int:
         for line in status.read_text().splitlines()
         if line.startswith("voluntary_ctxt_switches")
     )
+
+
+def sent_bytes(roots: list[int]) -> int | None:
+    """Return the bytes that the nodes have sent, with all headers, or None unless each has a network of its own."""
+    if len({Path(f"/proc/{pid}/ns/net").readlink() for pid in roots}) < 2:
+        return None
+    rows = [line.split() for pid in roots for line in Path(f"/proc/{pid}/net/dev").read_text().splitlines()]
+    return sum(int(row[9]) for row in rows if row[0] == "eth0:")
 
 
 def print_memory(roots: list[int], title: str) -> None:
@@ -171,7 +182,13 @@ def _log_all(connection: psycopg.Connection[tuple[object, ...]], which: str) -> 
 @contextlib.contextmanager
 def running(arguments: argparse.Namespace, directory: Path) -> Iterator[list[int]]:
     """Run the selected node or cluster, and yield the processes from which all its others descend."""
-    if arguments.production:
+    if arguments.production and not why_not_isolated():
+        # Below a private folder, as in the tests, the database's account may also reach a Python under /root.
+        (folder := Path(tempfile.mkdtemp(dir=directory), "cluster")).mkdir()
+        with production_cluster(folder) as machines:
+            yield [machine.pid for machine in machines.machines]
+    elif arguments.production:
+        print(f"The traffic is not measured: {why_not_isolated()}")
         with production.running_cluster(directory / "cluster", PRESENT) as target:
             yield list(target.pids)
     elif arguments.nodes > 1:
@@ -203,9 +220,9 @@ def main() -> None:
         Path(directory).chmod(0o755)
         with running(arguments, Path(directory)) as roots:
             let_pass(arguments.settle)
-            before, began = use_by_role(*roots), time.monotonic()
+            before, sent_before, began = use_by_role(*roots), sent_bytes(roots), time.monotonic()
             let_pass(arguments.seconds)
-            after, took = use_by_role(*roots), time.monotonic() - began
+            after, sent_after, took = use_by_role(*roots), sent_bytes(roots), time.monotonic() - began
             print_memory(roots, "Idle")
             statements = logged_statements(Path(directory), arguments.seconds)
     shares = {
@@ -219,6 +236,8 @@ def main() -> None:
         ("all", tuple(map(sum, zip(*shares.values(), strict=True)))),
     ]:
         print(f"{role:12}{share:>12.2%}{share / nodes:>12.2%}{wakeups:>12.1f}")
+    if sent_before is not None and sent_after is not None:
+        print(f"{(sent_after - sent_before) / took / 1000:.1f} KB a second between the nodes")
     print(f"{statements.total() / arguments.seconds:.1f} SQL statements a second")
     for statement, count in statements.most_common(arguments.statements):
         print(f"{count / arguments.seconds:8.2f}/s  {statement[:200]}")

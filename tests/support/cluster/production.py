@@ -120,6 +120,11 @@ class ClusterMachine:
         return self.run(f"STORAGE_PATH=/mnt/disk{{1...4}} anvil {arguments}", check=check)
 
     @property
+    def pid(self) -> int:
+        assert self._process is not None
+        return self._process.pid
+
+    @property
     def is_running(self) -> bool:
         return self._process is not None and self._process.poll() is None
 
