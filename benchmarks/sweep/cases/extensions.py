@@ -92,7 +92,6 @@ def _delete_group(scene: Scene) -> Requests:
 def cases() -> Iterator[Case]:
     by_name: dict[str, Callable[[Scene], Requests]] = {
         "ListenNotification": _listen,
-        "ListenAllBuckets": _listen_everywhere,
         "SearchObjects": _search,
         "GetSearchIndex": _get_index,
         "PutSearchIndex": _put_index,
@@ -106,3 +105,5 @@ def cases() -> Iterator[Case]:
     }
     for name, requests in by_name.items():
         yield Case(f"s3:{name}", requests, compared=False)
+    # A tenant may have only sixteen watches of all buckets, including those that are still being closed.
+    yield Case("s3:ListenAllBuckets", _listen_everywhere, slow=True, compared=False, concurrent=False)
