@@ -24,19 +24,24 @@ _MAX_VERSIONS = 10**9
 _VERSION = re.compile(r"v([1-9][0-9]{0,8})(?:\.[A-Za-z0-9-]*)?")
 
 
-def _describe_policy(call: IamCall, policy: IamPolicy) -> IamResult:
-    return {
-        "PolicyName": policy.name,
-        "PolicyId": unique_id("ANPA", policy.pk),
-        "Arn": call.arn("policy", policy),
-        "Path": policy.path,
-        "DefaultVersionId": f"v{policy.default_version}",
-        "AttachmentCount": managed_policies.count_attachments(policy, call.principal.tenant_id),
-        "PermissionsBoundaryUsageCount": managed_policies.count_boundaries(policy, call.principal.tenant_id),
-        "IsAttachable": True,
-        "CreateDate": policy.created_at,
-        "UpdateDate": policy.updated_at,
-    }
+def _describe_policies(call: IamCall, policies: Sequence[IamPolicy]) -> list[IamResult]:
+    attachments = managed_policies.count_attachments(policies, call.principal.tenant_id)
+    boundaries = managed_policies.count_boundaries(policies, call.principal.tenant_id)
+    return [
+        {
+            "PolicyName": policy.name,
+            "PolicyId": unique_id("ANPA", policy.pk),
+            "Arn": call.arn("policy", policy),
+            "Path": policy.path,
+            "DefaultVersionId": f"v{policy.default_version}",
+            "AttachmentCount": attachments[policy.pk],
+            "PermissionsBoundaryUsageCount": boundaries[policy.pk],
+            "IsAttachable": True,
+            "CreateDate": policy.created_at,
+            "UpdateDate": policy.updated_at,
+        }
+        for policy in policies
+    ]
 
 
 def create_policy(call: IamCall) -> IamResult:
@@ -50,13 +55,13 @@ def create_policy(call: IamCall) -> IamResult:
         origin=call.origin,
     )
     policy.refresh_from_db()
-    return {"Policy": {**_describe_policy(call, policy), **_tags(policy)}}
+    return {"Policy": {**_describe_policies(call, [policy])[0], **_tags(policy)}}
 
 
 def get_policy(call: IamCall) -> IamResult:
     policy = call.policy()
     description = {"Description": policy.description} if policy.description else {}
-    return {"Policy": {**_describe_policy(call, policy), **description, **_tags(policy)}}
+    return {"Policy": {**_describe_policies(call, [policy])[0], **description, **_tags(policy)}}
 
 
 def list_policies(call: IamCall) -> IamResult:
@@ -73,7 +78,7 @@ def list_policies(call: IamCall) -> IamResult:
     elif usage or call.flag("OnlyAttached"):
         rows = rows.filter(Q(apps__tenant=tenant) | Q(groups__tenant=tenant) | Q(roles__tenant=tenant)).distinct()
     found, pagination = call.page(rows)
-    return {"Policies": [_describe_policy(call, policy) for policy in found], **pagination}
+    return {"Policies": _describe_policies(call, found), **pagination}
 
 
 def delete_policy(call: IamCall) -> None:

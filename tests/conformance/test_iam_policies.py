@@ -141,6 +141,20 @@ def test_a_tenant_does_not_see_how_others_use_a_policy_of_aws(s3_node: S3Node, i
     iam.delete_user(UserName=user)
 
 
+def test_a_list_of_policies_counts_the_users_of_each(iam: Any) -> None:
+    path, user, group = f"/{name('path')}/", name("user"), name("group")
+    text = document(allow("s3:GetObject"))
+    arns = [iam.create_policy(PolicyName=name(each), Path=path, PolicyDocument=text)["Policy"]["Arn"] for each in "abc"]
+    iam.create_user(UserName=user, PermissionsBoundary=arns[1])
+    iam.create_group(GroupName=group)
+    iam.attach_group_policy(GroupName=group, PolicyArn=arns[0])
+    for arn in arns[:2]:
+        iam.attach_user_policy(UserName=user, PolicyArn=arn)
+    listed = iam.list_policies(PathPrefix=path)["Policies"]
+    counts = {each["Arn"]: (each["AttachmentCount"], each["PermissionsBoundaryUsageCount"]) for each in listed}
+    assert counts == dict(zip(arns, [(2, 0), (1, 1), (0, 0)], strict=True))
+
+
 def test_a_script_that_creates_a_missing_policy_does_not_get_minios_of_that_name(s3_node: S3Node) -> None:
     iam, account = s3_node.other.client("iam"), s3_node.other.client("sts").get_caller_identity()["Account"]
     arn, own = f"arn:aws:iam::{account}:policy/writeonly", document(allow("s3:ListAllMyBuckets"))

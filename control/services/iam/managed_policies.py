@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Mapping, Sequence
 
 from django.db import transaction
+from django.db.models import Count
 from django.db.models.functions import Now
 
-from control.models import IamPolicy, IamPolicyVersion, Tenant
+from control.models import App, IamGroup, IamPolicy, IamPolicyVersion, IamRole, Tenant
 from control.services.iam import entities
 from control.services.iam.aws_policies import AWS_POLICIES
 from control.services.iam.identity_policies import check_length
@@ -152,7 +154,7 @@ def delete(policy: IamPolicy, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         row = _locked(policy)
         assert row.tenant_id is not None, "an AWS managed policy cannot be locked"
-        users = count_attachments(row, row.tenant_id) + count_boundaries(row, row.tenant_id)
+        users = (count_attachments([row], row.tenant_id) + count_boundaries([row], row.tenant_id)).total()
         if users or row.versions.count() > 1:
             versions = row.versions.count() - 1
             raise InUse("policy", row.name, f"{users} users, groups and roles, and {versions} other versions")
@@ -160,14 +162,24 @@ def delete(policy: IamPolicy, *, origin: AuditOrigin) -> None:
         row.delete()
 
 
-def count_attachments(policy: IamPolicy, tenant_id: int) -> int:
-    """Count the tenant's users, groups and roles that have the policy. AWS's policies are shared by all tenants."""
-    return sum(rows.filter(tenant_id=tenant_id).count() for rows in (policy.apps, policy.groups, policy.roles))
+def count_attachments(policies: Sequence[IamPolicy], tenant_id: int) -> Counter[int]:
+    """Count the tenant's users, groups and roles that have each policy, by its ID. All tenants share AWS's policies."""
+    return _count_users((App, IamGroup, IamRole), "policies", policies, tenant_id)
 
 
-def count_boundaries(policy: IamPolicy, tenant_id: int) -> int:
-    """Count the tenant's users and roles that have the policy as their permissions boundary."""
-    return sum(rows.filter(tenant_id=tenant_id).count() for rows in (policy.bounded_apps, policy.bounded_roles))
+def count_boundaries(policies: Sequence[IamPolicy], tenant_id: int) -> Counter[int]:
+    """Count the tenant's users and roles that have each policy as their permissions boundary, by its ID."""
+    return _count_users((App, IamRole), "boundary", policies, tenant_id)
+
+
+def _count_users(
+    kinds: Sequence[type[App | IamGroup | IamRole]], relation: str, policies: Sequence[IamPolicy], tenant_id: int
+) -> Counter[int]:
+    counts: Counter[int] = Counter()
+    for kind in kinds:
+        users = kind.objects.filter(tenant_id=tenant_id, **{f"{relation}__in": policies}).order_by()
+        counts.update(dict(users.values_list(relation).annotate(Count("pk"))))
+    return counts
 
 
 def _check(text: str) -> None:
