@@ -27,7 +27,7 @@ MAX_HEAD_BYTES: Final = 1 << 20
 """AWS's maximum record size, which limits how much is read to find the first record."""
 _HOPELESS_RECORD_BYTES: Final = 64 << 20
 """A length far above every limit on records. DuckDB enforces the exact limits."""
-MAX_KEPT_BYTES: Final = 64 << 20
+MAX_KEPT_BYTES: Final = 32 << 20
 """Up to this size, data that was read to measure it stays in memory, and is not decompressed a second time."""
 
 
