@@ -48,7 +48,7 @@ PAGES = (
 
 UNSEEN_FIELDS = """
 // Select2 hides the list that it replaces, and draws its search field as a part of its own box.
-const fields = 'form[id$=_form] :is(input:not([type=hidden]), select, textarea, .select2-selection)'
+const fields = 'form[id$=_form] :is(input:not([type=hidden]), select, textarea, .select2)'
     + ':not(.select2-hidden-accessible, .select2-search__field)';
 return [...document.querySelectorAll(fields)].filter(field => {
     const box = field.getBoundingClientRect(), style = getComputedStyle(field);
