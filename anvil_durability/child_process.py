@@ -72,9 +72,17 @@ def account_of(path: Path) -> UnixAccount | None:
     )
 
 
+def _searched_directories(path: Path) -> Iterator[Path]:
+    """Yield the directories in which the kernel looks up a name to reach `path`, also those that links lead through."""
+    yield from path.parents
+    for each in (path, *path.parents):
+        if each.is_symlink() and each.exists():
+            yield from _searched_directories(each.parent / each.readlink())
+
+
 def can_traverse(path: Path, account: UnixAccount) -> bool:
-    """Return whether the mode bits allow `account` to traverse every parent directory of `path`."""
-    for parent in path.resolve().parents:
+    """Return whether the mode bits allow `account` to traverse every directory on the way to `path`."""
+    for parent in _searched_directories(path.absolute()):
         status = parent.stat()
         if status.st_uid == account.uid:
             allowed = status.st_mode & 0o100

@@ -183,8 +183,7 @@ def _log_all(connection: psycopg.Connection[tuple[object, ...]], which: str) -> 
 def running(arguments: argparse.Namespace, directory: Path) -> Iterator[list[int]]:
     """Run the selected node or cluster, and yield the processes from which all its others descend."""
     if arguments.production and not why_not_isolated():
-        # Below a private folder, as in the tests, the database's account may also reach a Python under /root.
-        (folder := Path(tempfile.mkdtemp(dir=directory), "cluster")).mkdir()
+        (folder := Path(directory, "cluster")).mkdir()
         with production_cluster(folder) as machines:
             yield [machine.pid for machine in machines.machines]
     elif arguments.production:

@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
@@ -114,16 +115,19 @@ def test_a_host_that_does_not_exist_cannot_be_bound() -> None:
         bind(ListenAddress("203.0.113.1", 0), "ADMIN_LISTEN_ADDR")
 
 
-def test_directory_traversal_is_checked_by_mode_bits(tmp_path: Path) -> None:
+def test_directory_traversal_is_checked_by_mode_bits() -> None:
     stranger = UnixAccount("stranger", 54321, 54321)
-    (tmp_path / "open").mkdir(mode=0o755)
-    (tmp_path / "closed").mkdir(mode=0o700)
-    for parent in (tmp_path, *tmp_path.parents):
-        if not parent.stat().st_mode & 0o001:
-            assert not can_traverse(tmp_path / "open" / "x", stranger)
-            return
-    assert can_traverse(tmp_path / "open" / "x", stranger)
-    assert not can_traverse(tmp_path / "closed" / "x", stranger)
+    with tempfile.TemporaryDirectory(dir="/tmp") as name:  # pytest's own directories are private.
+        root = Path(name)
+        for folder, mode in ((root, 0o755), (root / "open", 0o755), (root / "closed", 0o700)):
+            folder.mkdir(exist_ok=True)
+            folder.chmod(mode)
+        (root / "open" / "x").touch()
+        (root / "direct").symlink_to("open/x")
+        (root / "closed" / "back").symlink_to("../open")
+        (root / "detour").symlink_to("closed/back/x")
+        allowed = [each for each in ("open/x", "direct", "closed/x", "detour") if can_traverse(root / each, stranger)]
+    assert allowed == ["open/x", "direct"]
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root has capabilities to give")
