@@ -92,7 +92,8 @@ class MessageWire(asyncio.BufferedProtocol):
     def _tcp_seconds(self, field: struct.Struct) -> float:
         if self.transport is None or self.transport.is_closing():
             return 0.0
-        connection = self.transport.get_extra_info("socket")
+        if (connection := self.transport.get_extra_info("socket")) is None:
+            return 0.0
         try:
             [microseconds] = field.unpack(connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, field.size))
         except OSError, struct.error:
