@@ -101,7 +101,8 @@ async def answer(queries: QueryRunner, request: SelectRequest, data: bytes) -> t
 
 @pytest.mark.parametrize(("plain_bytes", "passes"), [(8 << 20, 1), (MAX_KEPT_BYTES + (1 << 20), 2)])
 async def test_a_compressed_object_is_fetched_once_unless_it_is_large(plain_bytes: int, passes: int) -> None:
-    data = gzip.compress(b'{"a": "%b"}\n' % (b"x" * 1014) * (plain_bytes >> 10), 1)
+    # Level 0 keeps the object from becoming so small that it is fetched only once in any case.
+    data = gzip.compress(b'{"a": "%b"}\n' % (b"x" * 1014) * (plain_bytes >> 10), 0)
     request = SelectRequest("SELECT COUNT(*) FROM S3Object", JsonInput(lines=True), CsvOutput(), compression="GZIP")
     expected = (b"%d\n" % (plain_bytes >> 10), (len(data), plain_bytes), passes * len(data))
     queries = QueryRunner()
