@@ -4,13 +4,12 @@ For example, `anvil serve` runs `anvil_serve`, `anvil admin regions create` runs
 runs `repair_run`, and `anvil policy explain` runs `policies_explain`. Both spellings are accepted. See
 `database_access.py` for how a command locates the databases.
 
-Each step imports only what it needs: the command is looked up, its arguments are parsed, and only then are the
-databases and models loaded.
+Each step imports only what it needs: the command is looked up, a running node is asked to execute it if it only reads,
+its arguments are parsed, and only then are the databases and models loaded.
 """
 
 from __future__ import annotations
 
-import difflib
 import gc
 import importlib
 import os
@@ -24,8 +23,8 @@ from anvil_cli import COMMANDS
 from anvil_site import __version__
 from anvil_site.container_image import IMAGE_DROPS_ROOT, emulate_default_sigterm
 from anvil_site.node.processes.environment import apply_prefixed_variables, isolate_libraries
-from anvil_site.python_versions import align_standard_library
-from anvil_site.server_registry import parse_paths, remove_application_variables, server_variables
+from anvil_site.python_versions import align_standard_library, keep_file_errors
+from anvil_site.server_registry import SELECTING_VARIABLES, parse_paths, remove_application_variables, server_variables
 from control.management import commands
 from control.management.command_names import cli_name, expand_positional_name
 from control.management.command_table import COMMAND_TABLE, CommandInfo
@@ -109,7 +108,7 @@ The node is found by STORAGE_PATH. Django's own commands work too: anvil help --
 
 def main(argv: Sequence[str] | None = None) -> None:
     emulate_default_sigterm()
-    align_standard_library()
+    keep_file_errors()
     try:
         _run(_command_first(sys.argv[1:] if argv is None else argv))
     except KeyboardInterrupt:  # It may also arrive while a command waits for its database.
@@ -138,14 +137,21 @@ def _run(given: list[str]) -> None:
     isolate_libraries(os.environ)
     if arguments[0] not in _NODE_COMMANDS:
         remove_application_variables(os.environ)
+    gc.disable()  # Imports create no garbage, and collection took a tenth of a command's time.
+    info = COMMAND_TABLE.get(arguments[0], CommandInfo(""))
+    if info.runs_in_node and {"--help", "-h"}.isdisjoint(arguments):
+        _exit_if_node_answers(arguments)
+    _run_management_command(arguments, info)
+
+
+def _run_management_command(arguments: Sequence[str], info: CommandInfo) -> None:
+    align_standard_library()
     if arguments[0] != "server":  # It must first tell prefixed names from plain ones.
         apply_prefixed_variables(os.environ)
-    gc.disable()  # Imports create no garbage, and collection took a tenth of a command's time.
     _launch_preloader(arguments)
     _validate_arguments(arguments)
     if arguments[0] not in _NODE_COMMANDS:
         os.environ.update(server_variables(os.environ))
-    info = COMMAND_TABLE.get(arguments[0], CommandInfo(""))
     if not info.keeps_root:
         _drop_container_root(arguments)
     if needs_database(arguments) or info.opens_database:
@@ -169,15 +175,35 @@ def _run(given: list[str]) -> None:
             load_command_class("anvil_site", arguments[0]).run_from_argv(["anvil", *arguments])
         else:
             ManagementUtility(["anvil", *arguments]).execute()
-    except BrokenPipeError:  # The reader, such as `head`, has closed the pipe.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Discard any buffered output.
-        sys.exit(PIPE_CLOSED)
+    except BrokenPipeError:
+        _exit_without_reader()
+
+
+def _exit_if_node_answers(arguments: Sequence[str]) -> None:
+    from anvil_site.node.command_socket import run_in_node  # noqa: PLC0415
+
+    if _drops_root() or any(f"ANVIL_{name}" in os.environ for name in SELECTING_VARIABLES):
+        align_standard_library()
+        apply_prefixed_variables(os.environ)  # It takes long, so the node does it in other cases.
+        os.environ.update(server_variables(os.environ))
+        _drop_container_root(arguments)
+    try:
+        status = run_in_node(arguments, {**os.environ, **server_variables(os.environ)})
+    except BrokenPipeError:
+        _exit_without_reader()
+    if status is not None:
+        sys.exit(status)
+
+
+def _exit_without_reader() -> NoReturn:
+    """Exit because the reader, such as `head`, has closed the pipe."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Discard any buffered output.
+    sys.exit(PIPE_CLOSED)
 
 
 def _launch_preloader(arguments: Sequence[str]) -> None:
     """Begin the longest step of a node's start, unless this process has yet to give up root privileges."""
-    drops_root = IMAGE_DROPS_ROOT in os.environ and os.geteuid() == 0
-    if arguments[0] in _SERVE_COMMANDS and not drops_root and {"--help", "-h"}.isdisjoint(arguments):
+    if arguments[0] in _SERVE_COMMANDS and not _drops_root() and {"--help", "-h"}.isdisjoint(arguments):
         from anvil_site.node.processes.preloader import PRELOADER  # noqa: PLC0415
 
         PRELOADER.launch()
@@ -191,9 +217,13 @@ def _hide_shard_warnings() -> None:
         logging.lastResort.addFilter(lambda record: not record.name.startswith("dataplane.shards.reading."))
 
 
+def _drops_root() -> bool:
+    return IMAGE_DROPS_ROOT in os.environ and os.geteuid() == 0
+
+
 def _drop_container_root(arguments: Sequence[str], storage_path: str = "") -> None:
     """In the `minio` image, continue as the account that owns the stores."""
-    if IMAGE_DROPS_ROOT not in os.environ or os.geteuid() != 0:
+    if not _drops_root():
         return
     import argparse  # noqa: PLC0415
 
@@ -258,6 +288,7 @@ def _trust_authorities() -> None:
 
 def _run_client_command(arguments: Sequence[str]) -> NoReturn:
     gc.disable()  # Collection resumes once the command is loaded.
+    align_standard_library()
     from anvil_cli.main import main as run  # noqa: PLC0415 - a node does without
 
     remove_application_variables(os.environ, only=_NODE_LOCATIONS)
@@ -314,6 +345,8 @@ def _name(*words: str) -> str | None:
 
 def _suggestion(name: str) -> str:
     """Return a sentence that names the closest of Anvil's own commands, or an empty string."""
+    import difflib  # noqa: PLC0415
+
     candidates = {each: cli_name(each) for each in (*_OWN_WORDS, *COMMANDS, *_GROUPS, MIGRATE)}
     candidates |= {spelling: cli_name(command) for spelling, command in _BY_SPELLING.items()}
     candidates |= {noun: f"anvil admin {noun}" for noun in _ADMIN_NOUNS}

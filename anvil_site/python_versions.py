@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import errno
 import functools
-import ssl
 import stat
 from collections.abc import Callable
 from pathlib import Path
@@ -19,7 +18,7 @@ _ABSENT = (errno.ENOENT, errno.ENOTDIR, errno.EBADF, errno.ELOOP)
 def align_standard_library() -> None:
     """Call this before importing aiohttp, which creates its TLS contexts on import."""
     _keep_certificate_checks()
-    _keep_file_errors()
+    keep_file_errors()
 
 
 def _keep_certificate_checks() -> None:
@@ -29,6 +28,8 @@ def _keep_certificate_checks() -> None:
     `openssl req -x509` creates without a key usage. The other accepts a chain that does not end in a trusted root.
     They add both at once, so code that asks for only one of them still gets it.
     """
+    import ssl  # noqa: PLC0415 - a command that makes no TLS connection does without
+
     added, flags = ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN, vars(ssl.SSLContext)["verify_flags"]
 
     def set_flags(context: ssl.SSLContext, value: int) -> None:
@@ -37,7 +38,8 @@ def _keep_certificate_checks() -> None:
     ssl.SSLContext.verify_flags = flags.setter(set_flags)
 
 
-def _keep_file_errors() -> None:
+@functools.cache
+def keep_file_errors() -> None:
     """Make `Path.exists` and its relatives raise OSError if they cannot tell.
 
     Since Python 3.14 they return False, so a failing drive or a missing permission would look like missing data.

@@ -19,7 +19,7 @@ from anvil_site.container_image import IMAGE_STORAGE_PATH, without_image_address
 from dataplane.runtime.system_limits.scratch_space import FALLBACK_DIRECTORIES
 
 _DEPLOYMENT_VARIABLES: Final = ("ENV_FILE", "STORAGE_PATH_FILE", "GLOBAL_DATABASE_URL", "GLOBAL_DATABASE_URL_FILE")
-_SELECTING_VARIABLES: Final = ("STORAGE_PATH", *_DEPLOYMENT_VARIABLES)
+SELECTING_VARIABLES: Final = ("STORAGE_PATH", *_DEPLOYMENT_VARIABLES)
 
 
 def register_server(
@@ -73,7 +73,7 @@ def remove_application_variables(environ: MutableMapping[str, str], only: Collec
         ignored = server.get("ignored", {})
         names = {name for name, _ in _digests(environ, ignored).items() & ignored.items()}
         rest = {name: value for name, value in environ.items() if name not in names}
-        rest |= {name: environ[f"ANVIL_{name}"] for name in _SELECTING_VARIABLES if environ.get(f"ANVIL_{name}")}
+        rest |= {name: environ[f"ANVIL_{name}"] for name in SELECTING_VARIABLES if environ.get(f"ANVIL_{name}")}
         if _matches(server, rest):
             found.append(names)
     for name in found[0] if len(found) == 1 else ():

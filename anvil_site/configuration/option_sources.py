@@ -44,6 +44,8 @@ def load_options(environ: Mapping[str, str], argv: Sequence[str] = ()) -> Option
 
     Raise `InvalidOptions` listing all invalid or missing values. An unknown flag makes argparse exit the process.
     """
+    if not argv:  # Building the parser takes longer than all the rest.
+        return options_from(environ, {})
     parser = argparse.ArgumentParser(prog="anvil_serve", allow_abbrev=False)
     add_flags(parser)
     return options_from(environ, vars(parser.parse_args(argv)))

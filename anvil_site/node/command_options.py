@@ -14,20 +14,22 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Final
 
-from anvil_durability.cluster.membership import ClusterFiles
-from anvil_durability.cluster.shared_values import load_rotated_secrets
+from anvil_durability.cluster.membership import ClusterFiles, load_membership
+from anvil_durability.cluster.shared_values import load_rotated_secrets, load_shared_options
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.database_urls import django_database
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, URL_VARIABLES
 from anvil_durability.node_state.primary_store import survey_for_command
 from anvil_durability.node_state.survey import StorageSurvey
 from anvil_durability.storage_layout import StorageError, StorageLayout
+from anvil_site.cluster.option_defaults import MemberConfiguration, member_variables
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, load_options, option_sources
 from anvil_site.configuration.options import OPTIONS, Options
 from anvil_site.configuration.region_names import former_name_variables, former_region_names, region_variables
+from anvil_site.configuration.sign_in_setup import sign_in_config
 from anvil_site.node.processes.environment import RETAINED_VARIABLE
-from anvil_site.node.processes.running_node import is_node_running
+from anvil_site.node.processes.running_node import RunningNode, is_node_running
 from anvil_site.node.state.recorded_options import RecordedDatabase, RecordedOptions, read_recorded_options
 from control.management.command_table import COMMAND_TABLE
 from dataplane.crypto.fingerprints import fingerprint_of
@@ -133,13 +135,48 @@ def inherit_node_options(command: str, environ: Mapping[str, str]) -> InheritedO
         elif text != _text(options, variable) and (is_running or variable == "REGION") and _depends(command, variable):
             conflict = _describe_conflict(variable, _text(options, variable), recorded)
             # Operators run reports while they change an option, so these only warn.
-            is_report = COMMAND_TABLE[command].read_only or command == "repair_status"
+            is_report = COMMAND_TABLE[command].read_only or COMMAND_TABLE[command].reports
             (inherited.warnings if is_report and variable != "REGION" else problems).append(conflict)
     if is_running and command in _STORE_COMMANDS:
         problems += [*_store_problems(survey, recorded), *_cluster_secret_problems(options, layout, recorded)]
     if problems:
         raise InvalidOptions(sorted(problems))
     return inherited
+
+
+def shares_node_options(environ: Mapping[str, str], own: Options, node: RunningNode, layout: StorageLayout) -> bool:
+    """Return whether a command that reads would work with the `own` options of this node, and warn about none.
+
+    It inherits the options as it would by itself. Raises `InvalidOptions`, `StorageError`, `TlsFileError` or OSError.
+    """
+    if (recorded := read_recorded_options(layout)) is None:
+        return False
+    inherited = (recorded.values.keys() & recorded.sources.keys()) - option_sources(environ).keys()
+    complete = {**environ, **{variable: recorded.values[variable] for variable in inherited}}
+    if node.embedded_database and (record := load_membership(layout)) is not None:
+        complete |= member_variables(MemberConfiguration(record, load_shared_options(layout)), complete)
+    given = load_options(complete)
+    if given.tls_directory is not None:
+        from anvil_site.tls.directory import read_authorities  # noqa: PLC0415 - most commands do not need it
+
+        read_authorities(given.tls_directory)
+    shared = SHARED_OPTIONS.keys() & recorded.values.keys()
+    if given.region in recorded.former_regions:
+        shared.remove("REGION")
+    return (
+        set(given.storage_paths) <= set(own.storage_paths)
+        and all(_text(given, variable) == _text(own, variable) for variable in shared)
+        and given.embedded_database == node.embedded_database
+        and (given.embedded_database or urls_by_alias(given) == urls_by_alias(own))
+        and _report_options(given) == _report_options(own)
+    )
+
+
+def _report_options(options: Options) -> tuple[object, ...]:
+    """Return what reports depend on, although commands do not take it from their node."""
+    sign_in = sign_in_config(options)
+    replicas = options.global_database_replica_url, options.regional_database_replica_url
+    return *replicas, sign_in.ldap is None, sign_in.unconfirmed_days
 
 
 def _depends(command: str, variable: str) -> bool:

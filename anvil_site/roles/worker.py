@@ -45,6 +45,7 @@ from anvil_site.node.cluster.membership import Membership, initial_wait_reason
 from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
 from anvil_site.node.cluster.region_endpoints import RegionEndpoints
+from anvil_site.node.command_server import CommandServer
 from anvil_site.node.connection_budget import limit_orm_pools, worker_pools
 from anvil_site.node.database_access import install_deployment, join_link
 from anvil_site.node.delegation import open_access_logs
@@ -198,6 +199,7 @@ async def serve(
             peers.is_removed = lambda node_id: node_id in membership.removed
             peers.serve_calls(node_calls.serve)
             servers.add(peers, cluster_fd, protocol=peer_protocol(limits, cluster_fd, peers))
+        await stack.enter_async_context(_command_server(options, node, arguments.slot))
         await _run(servers, readiness, grpc, watches, arguments.ready_fd, certificate=certificate, beside=beside)
 
 
@@ -205,6 +207,11 @@ async def _open_databases(options: Options, node: RunningNode) -> None:
     install_deployment(options)
     limit_orm_pools(options)
     await join_link(options, node)
+
+
+def _command_server(options: Options, node: RunningNode, slot: int) -> contextlib.AbstractAsyncContextManager[None]:
+    """Only the first worker executes commands, so that their code is in memory once."""
+    return CommandServer(options, node).listening() if slot == 0 else contextlib.nullcontext()
 
 
 def _install_services(store: StoreAccess, metrics: Callable[[], bytes], forwarding: Forwarding) -> None:

@@ -19,6 +19,10 @@ class CommandInfo(NamedTuple):
     """A flag that makes the command need the databases, although `database` is false."""
     read_only: bool = False
     """Whether the command only reads models, and can start faster without the console's and REST API's Django apps."""
+    reports: bool = False
+    """Whether the command only reports a state, although it is not `read_only`."""
+    runs_alone: bool = False
+    """Whether a node must not execute the command although it is `read_only`, for example because it uses a key."""
     revokes: bool = False
     """Whether the command can end access. It then succeeds only once all regions have the change."""
     works_in_cuts: bool | None = None
@@ -35,6 +39,11 @@ class CommandInfo(NamedTuple):
     """Whether the command opens the node's databases itself, although `database` is false."""
     own: bool = True
     """Whether the command is Anvil's own, rather than one of Django or a library, or its replacement."""
+
+    @property
+    def runs_in_node(self) -> bool:
+        """Whether a running node may execute the command. It must not use files, standard input or server keys."""
+        return self.read_only and (self.database or self.opens_database) and not self.runs_alone
 
 
 COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
@@ -92,7 +101,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "credentials_show": CommandInfo("admin credentials show", target="--client-id", read_only=True),
     "database_upgrade": CommandInfo("database upgrade", database=False),
     "debug_bundle": CommandInfo("debug bundle", works_in_cuts=True),
-    "describe": CommandInfo("describe", read_only=True, any_region=True),
+    "describe": CommandInfo("describe", read_only=True, runs_alone=True, any_region=True),
     "export": CommandInfo("export", database=False, keeps_root=True),
     "healthcheck": CommandInfo("healthcheck", database=False),
     "import_accept": CommandInfo("import accept", database=False),
@@ -151,14 +160,14 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "repair_pause": CommandInfo("repair pause"),
     "repair_resume": CommandInfo("repair resume"),
     "repair_run": CommandInfo("repair run", parse_early=False, works_in_cuts=True),
-    "repair_status": CommandInfo("repair status", works_in_cuts=True),
+    "repair_status": CommandInfo("repair status", reports=True, works_in_cuts=True),
     "replication_start": CommandInfo("admin replication start", target="--bucket", any_region=True),
     "replication_status": CommandInfo(
         "admin replication status", target="--bucket", works_in_cuts=True, any_region=True
     ),
     "search": CommandInfo("search", database=False),
     "server": CommandInfo("server", database=False, starts_node=True, keeps_root=True),
-    "server_key_status": CommandInfo("admin server-key status", read_only=True, works_in_cuts=False),
+    "server_key_status": CommandInfo("admin server-key status", read_only=True, runs_alone=True, works_in_cuts=False),
     "server_key_wrap": CommandInfo("admin server-key wrap", database=False),
     "smoke": CommandInfo("smoke"),
     "speedtest": CommandInfo("speedtest"),
@@ -220,7 +229,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "webhooks_resume": CommandInfo("admin webhooks resume", target="--webhook-name"),
     "webhooks_set_credential": CommandInfo("admin webhooks set-credential", target="--webhook-name"),
     "webhooks_set_url": CommandInfo("admin webhooks set-url", target="--webhook-name", revokes=True),
-    "webhooks_show": CommandInfo("admin webhooks show", target="--webhook-name", read_only=True),
+    "webhooks_show": CommandInfo("admin webhooks show", target="--webhook-name", read_only=True, runs_alone=True),
     "webhooks_test": CommandInfo("admin webhooks test", target="--webhook-name"),
     "changepassword": CommandInfo("changepassword", own=False),
     "check": CommandInfo("check", own=False, database=False),

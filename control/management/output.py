@@ -29,6 +29,8 @@ EXIT_USAGE = 2
 _DELIVERY_SECONDS = 10.0
 _CALLER = "forwarded_by"
 """The option with the system user who has started a command in another region."""
+IN_NODE = "in_node"
+"""The option that is set if the node of this machine executes the command. An error makes it run by itself instead."""
 MAX_LIST_LIMIT = 100_000
 """The maximum number of rows that one list command can return."""
 
@@ -90,6 +92,8 @@ class ControlCommand(AnvilCommand, ABC):
     def _run_elsewhere(self, options: Mapping[str, Any]) -> bool:
         if not self._info.any_region or _CALLER in options or (region := self.other_region(options)) is None:
             return False
+        if IN_NODE in options:
+            raise CommandError(f"The command needs the region {region!r}.")
         from control.management.forwarding import forward  # noqa: PLC0415 - has models
 
         sent = self.portable(options) | {_CALLER: _system_user()}

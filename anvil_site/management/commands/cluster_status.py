@@ -32,7 +32,7 @@ from anvil_site.node.database_access import install_deployment, open_databases, 
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability.process_statistics import age_seconds
 from control.global_copy.link import LINK
-from control.management.output import EXIT_FAILURE, ControlCommand, printable
+from control.management.output import EXIT_FAILURE, IN_NODE, ControlCommand, printable
 from control.sizes import in_units
 from dataplane.metadata.database.failover_connection import FailoverConnection
 from gossip.view import MembershipView, MemberView
@@ -71,7 +71,7 @@ class Command(ControlCommand):
         except CommandError as error:
             self._write_without_node(layout, str(error), options["format"])
             raise
-        document, names = _ask_database(layout, node)
+        document, names = _ask_in_node(layout, node) if IN_NODE in options else _ask_database(layout, node)
         with contextlib.suppress(CommandError):
             view = _view(node)  # The database may have taken a while.
         if view is not None and "nodes" in document:
@@ -160,16 +160,29 @@ def _in_background[T](work: Callable[[], T]) -> Future[T]:
     return result
 
 
+def _ask_in_node(layout: StorageLayout, node: RunningNode) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return the status and the members' names. An outage is left to the command that runs by itself."""
+    document = _document(layout, are_databases_open=True)
+    if "nodes" not in document:
+        raise CommandError(_UNKNOWN)
+    return _with_members(layout, node, document)
+
+
+def _with_members(
+    layout: StorageLayout, node: RunningNode, document: dict[str, Any]
+) -> tuple[dict[str, Any], dict[str, str]]:
+    if not node.is_member or "nodes" not in document:
+        return document, {}
+    if problems := _removal_problems(layout, document):
+        document |= {"well": False, "troubles": list(dict.fromkeys([*problems, *document["troubles"]]))}
+    return document, _member_names()
+
+
 def _ask_database(layout: StorageLayout, node: RunningNode) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the status and the members' names. A busy database gets more time than one behind a known fault."""
 
     def ask() -> tuple[dict[str, Any], dict[str, str]]:
-        document = _document(layout)
-        if not node.is_member or "nodes" not in document:
-            return document, {}
-        if problems := _removal_problems(layout, document):
-            document |= {"well": False, "troubles": list(dict.fromkeys([*problems, *document["troubles"]]))}
-        return document, _member_names()
+        return _with_members(layout, node, _document(layout, are_databases_open=False))
 
     options = load_options(os.environ)
     urls = [] if options.embedded_database else list(urls_by_alias(options).values())
@@ -234,7 +247,7 @@ def _explain_outage(
     return document | {"troubles": [*map(str, view.impairments), *troubles]}
 
 
-def _document(layout: StorageLayout) -> dict[str, Any]:
+def _document(layout: StorageLayout, *, are_databases_open: bool) -> dict[str, Any]:
     """Return the cluster status from the databases, or a report of the outage if they are unreachable."""
     from control.management.cluster_rows import cluster_document
     from control.services import cluster_status
@@ -242,16 +255,21 @@ def _document(layout: StorageLayout) -> dict[str, Any]:
     replicated = read_cluster_database(layout)
     if replicated is not None and replicated.primary is None:
         return _outage_document(layout, f"{_UNKNOWN}.")  # A connection would wait for the next primary.
+    if not are_databases_open:
+        _open_databases()
+    try:
+        return cluster_document(cluster_status.status())
+    except (DatabaseError, InterfaceError) as error:
+        return _outage_document(layout, f"{_UNKNOWN}: {' '.join(str(error).split())}")
+
+
+def _open_databases() -> None:
     os.environ.setdefault("PGCONNECT_TIMEOUT", f"{_TIMEOUT_SECONDS:.0f}")
     configured = load_options(os.environ)
     given = open_databases(configured, may_create=False)
     open_link(given, is_embedded=configured.embedded_database)
     configure_django_databases(urls_by_alias(given))
     install_deployment(given)
-    try:
-        return cluster_document(cluster_status.status())
-    except (DatabaseError, InterfaceError) as error:
-        return _outage_document(layout, f"{_UNKNOWN}: {' '.join(str(error).split())}")
 
 
 def _removal_problems(layout: StorageLayout, document: dict[str, Any]) -> list[str]:
