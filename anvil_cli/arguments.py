@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import argparse
 import re
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 from anvil_cli import COMMANDS
 from anvil_cli.patterns import FilterRule
@@ -24,6 +25,51 @@ def parser() -> argparse.ArgumentParser:
         name: commands.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.", allow_abbrev=False)
         for name, text in COMMANDS.items()
     }
+    _add_store_commands(subparsers)
+    _add_personaldb(subparsers["personaldb"])
+    _add_alias(subparsers["alias"])
+    subparsers["completion"].add_argument("shell", choices=("bash", "zsh", "fish", "places"))
+    subparsers["completion"].add_argument(
+        "word", nargs="?", default="s3://", help="with `places`: what they begin with"
+    )
+    return root
+
+
+def parse_quickly(argv: Sequence[str]) -> argparse.Namespace | None:
+    """Parse a command that works on a store, or return None to leave help, errors and `--` to the whole `parser`.
+
+    That one takes long to build, and loads the modules that format and color its help. An argument group loads none.
+    """
+    if any(word == "--" or word.startswith("-h") for word in argv):
+        return None
+    own = _SilentParser(argv[0], add_help=False, allow_abbrev=False)
+    _add_store_commands(defaultdict(_IgnoredArguments, {argv[0]: own.add_argument_group()}))
+    try:
+        return own.parse_intermixed_args(argv[1:], argparse.Namespace(command=argv[0]))
+    except _InvalidArguments:
+        return None
+
+
+class _InvalidArguments(Exception):
+    pass
+
+
+class _SilentParser(argparse.ArgumentParser):
+    def error(self, message: str) -> NoReturn:
+        raise _InvalidArguments(message)
+
+
+class _IgnoredArguments:
+    """Takes the place of the parsers that a command line does not need."""
+
+    def add_argument(self, *_: Any, **__: Any) -> None:
+        pass
+
+    def add_mutually_exclusive_group(self) -> _IgnoredArguments:
+        return self
+
+
+def _add_store_commands(subparsers: Mapping[str, Any]) -> None:
     for name in COMMANDS.keys() - {"alias", "completion", "cat", "personaldb"}:
         subparsers[name].add_argument("--json", action="store_true", help="one JSON object on each line")
     subparsers["ls"].add_argument(
@@ -64,13 +110,6 @@ def parser() -> argparse.ArgumentParser:
     _add_lookup_options(subparsers)
     _add_history_options(subparsers)
     _add_common_options(subparsers)
-    _add_personaldb(subparsers["personaldb"])
-    _add_alias(subparsers["alias"])
-    subparsers["completion"].add_argument("shell", choices=("bash", "zsh", "fish", "places"))
-    subparsers["completion"].add_argument(
-        "word", nargs="?", default="s3://", help="with `places`: what they begin with"
-    )
-    return root
 
 
 def add_endpoint_url(command: argparse.ArgumentParser) -> None:
@@ -86,7 +125,7 @@ def _add_comparison_options(subparsers: Mapping[str, argparse.ArgumentParser]) -
         group.add_argument("--size-only", action="store_true", help="compare only names and sizes, not contents")
 
 
-def _add_lookup_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
+def _add_lookup_options(subparsers: Mapping[str, argparse.ArgumentParser]) -> None:
     subparsers["du"].add_argument(
         "-d", "--depth", type=_depth, default=0, metavar="N", help="also show the folders down to N levels"
     )
@@ -100,7 +139,7 @@ def _add_lookup_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
     )
 
 
-def _add_history_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
+def _add_history_options(subparsers: Mapping[str, argparse.ArgumentParser]) -> None:
     when = "an age such as 2h, or a time such as 2026-01-31T12:00, which is local unless it ends in Z or an offset"
     listing = subparsers["ls"].add_mutually_exclusive_group()
     listing.add_argument("--versions", action="store_true", help="list all versions and delete markers")
@@ -112,7 +151,7 @@ def _add_history_options(subparsers: dict[str, argparse.ArgumentParser]) -> None
         subparsers[name].add_argument("-y", "--yes", action="store_true", help="apply the plan without asking")
 
 
-def _add_common_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
+def _add_common_options(subparsers: Mapping[str, argparse.ArgumentParser]) -> None:
     for name in COMMANDS.keys() - {"alias", "completion", "personaldb"}:
         subparsers[name].add_argument("--profile", default="", metavar="NAME", help="of ~/.aws/config, for s3://")
         add_endpoint_url(subparsers[name])

@@ -6,6 +6,7 @@ The exit status is 0 on success, 1 if something failed or `diff` found a differe
 from __future__ import annotations
 
 import gc
+import importlib
 import os
 import signal
 import sys
@@ -14,7 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from anvil.s3.errors import EXIT_FAILURE, CommandFailed
-from anvil_cli.arguments import parser
+from anvil_cli.arguments import parse_quickly, parser
 from anvil_cli.names import escape_unprintable
 from anvil_cli.patterns import NameFilter
 
@@ -25,6 +26,17 @@ if TYPE_CHECKING:
 INTERRUPTED = 128 + signal.SIGINT
 _JOBS = 4
 PIPE_CLOSED = 128 + signal.SIGPIPE
+_MODULES = {
+    **dict.fromkeys(("ls", "cat", "find", "share"), "read"),
+    **dict.fromkeys(("cp", "mv", "sync"), "write"),
+    **dict.fromkeys(("mb", "rb"), "buckets"),
+    **dict.fromkeys(("undelete", "rewind"), "undo"),
+    "diff": "diff",
+    "du": "usage",
+    "rm": "remove",
+    "stat": "stat",
+}
+"""The module of each command that works on a store. Only that one is imported."""
 
 
 def main(argv: Sequence[str], others: Completions | None = None) -> int:
@@ -61,6 +73,8 @@ def parse(argv: Sequence[str]) -> Namespace:
     Options may appear between names, as in `cp a b -r s3://photos`. With `--` they must come first, because argparse
     cannot combine both features.
     """
+    if argv and argv[0] in _MODULES and (arguments := parse_quickly(argv)) is not None:
+        return arguments
     whole = parser()
     own = _subcommands(whole).get(argv[0]) if argv else None
     # In commands such as `alias set`, the subcommand parses the arguments.
@@ -136,26 +150,5 @@ def _personaldb() -> Callable[[CommandSession, Namespace], int | None]:
 
 
 def _command(name: str) -> Callable[[CommandSession, Namespace, NameFilter], int | None]:
-    if name in ("ls", "cat", "find", "share"):
-        from anvil_cli.commands import read  # noqa: PLC0415
-
-        return getattr(read, name)  # type: ignore[no-any-return]
-    if name == "diff":
-        from anvil_cli.commands.diff import diff  # noqa: PLC0415
-
-        return diff
-    if name == "du":
-        from anvil_cli.commands.usage import du  # noqa: PLC0415
-
-        return du
-    if name in ("undelete", "rewind"):
-        from anvil_cli.commands.undo import undo  # noqa: PLC0415
-
-        return undo
-    if name == "stat":
-        from anvil_cli.commands.stat import stat  # noqa: PLC0415
-
-        return stat
-    from anvil_cli.commands import write  # noqa: PLC0415
-
-    return getattr(write, name)  # type: ignore[no-any-return]
+    module = importlib.import_module(f"anvil_cli.commands.{_MODULES[name]}")
+    return getattr(module, "undo" if _MODULES[name] == "undo" else name)  # type: ignore[no-any-return]

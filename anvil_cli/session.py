@@ -27,13 +27,13 @@ from anvil_cli.s3.locations import (
     parse_remote,
 )
 from anvil_cli.s3.past import PastListing, require_history
-from anvil_cli.transfers.local_files import SkipReason, SkipReporter, walk_files
-from anvil_cli.tree_diff import TreeEntry
 
 if TYPE_CHECKING:
     from anvil_cli.transfers.download import Downloader
+    from anvil_cli.transfers.local_files import SkipReason, SkipReporter
     from anvil_cli.transfers.upload import Uploader
     from anvil_cli.transfers.workers import TransferPool
+    from anvil_cli.tree_diff import TreeEntry
 
 
 class CommandSession:
@@ -156,6 +156,9 @@ class CommandSession:
 
         The caller must still apply `name_filter` to each name.
         """
+        from anvil_cli.transfers.local_files import walk_files  # noqa: PLC0415
+        from anvil_cli.tree_diff import TreeEntry  # noqa: PLC0415
+
         if isinstance(source, LocalLocation):
             yield from walk_files(source.path, name_filter, report or self.report_skipped)
             return
@@ -174,6 +177,8 @@ class CommandSession:
                 yield TreeEntry(name, one.size, one.modified, one.etag, not one.size and not name.endswith("/"))
 
     def report_skipped(self, text: str, gap: SkipReason) -> None:
+        from anvil_cli.transfers.local_files import SkipReason  # noqa: PLC0415
+
         self.output.left_out(text, gap is not SkipReason.SPECIAL)
 
     def close(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
@@ -13,8 +13,9 @@ from anvil_cli.names import escape_unprintable
 from anvil_cli.output import CommandOutput
 from anvil_cli.s3.locations import RemoteLocation
 from anvil_cli.session import CommandSession
-from anvil_cli.transfers.local_files import file_version
-from anvil_cli.tree_diff import TreeEntry
+
+if TYPE_CHECKING:
+    from anvil_cli.tree_diff import TreeEntry
 
 CHANGED: Final = "it was kept because it has changed since it was listed: run the command again"
 _CONDITION_REFUSED: Final = ("AccessDenied", "InvalidArgument", "InvalidRequest", "MalformedXML", "NotImplemented")
@@ -66,6 +67,8 @@ def remove_object(store: S3Client, place: ObjectPath, etag: str) -> None:
 
 def remove_file(output: CommandOutput, path: str, listed: TreeEntry, *, dry_run: bool) -> None:
     """Delete a file if it is still the one that was listed, and report the result."""
+    from anvil_cli.transfers.local_files import file_version  # noqa: PLC0415 - `rm` does without
+
     try:
         if file_version(os.stat(path)) != listed.etag:  # noqa: PTH116
             output.failure(path, CHANGED)

@@ -161,7 +161,7 @@ class Copier:
         found, description = StoredObject(source.place.key, entry.size, entry.modified, entry.etag), None
         if self.moves or entry.may_be_link:
             current, description = self._describe(source)
-            found = replace(current, modified=found.modified) if current.etag == found.etag else current
+            found = current._replace(modified=found.modified) if current.etag == found.etag else current
         written = None
         if isinstance(target, RemoteLocation):
             written = self._relay(source, target).copy(source.place, found, target.place, description)

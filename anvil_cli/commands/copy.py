@@ -15,7 +15,6 @@ from anvil_cli.names import escape_unprintable
 from anvil_cli.patterns import NameFilter
 from anvil_cli.s3.locations import STREAM, LocalLocation, Location, RemoteLocation
 from anvil_cli.session import CommandSession
-from anvil_cli.spool import ListingSpool
 from anvil_cli.tree_diff import TreeEntry
 
 
@@ -90,6 +89,8 @@ def _run_planned(
     copier: Copier, sources: Sequence[_Source], task: Callable[[_Source, TreeEntry], TransferTask]
 ) -> None:
     """List all sources before the first copy, to find two that would get the same name."""
+    from anvil_cli.spool import ListingSpool  # noqa: PLC0415 - loads SQLite, which one file does without
+
     with ListingSpool() as spool:
         for origin, source in enumerate(sources):
             spool.extend(source.entries, origin)

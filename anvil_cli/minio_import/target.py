@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 from functools import cached_property
 from typing import Any, Final
 
@@ -75,7 +74,7 @@ class IdentityTarget:
     def accepts(self, access_key: str, secret_key: str) -> bool:
         """Return whether the target authenticates this key. A disabled key is not accepted."""
         credential = Credential(access_key, secret_key)
-        connection = S3Connection(replace(self._endpoint, credential=credential, credential_source=None))
+        connection = S3Connection(self._endpoint._replace(credential=credential, credential_source=None))
         try:
             connection.request("GET", "/", {"max-buckets": "1"})
         except S3ResponseError as error:

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Container
-from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from anvil.s3.client import ObjectPath
 from anvil.s3.errors import UsageError
@@ -14,8 +13,7 @@ ENVIRONMENT_ALIAS: Final = "s3"
 _SCHEME: Final = "s3://"
 
 
-@dataclass(frozen=True, slots=True)
-class RemoteLocation:
+class RemoteLocation(NamedTuple):
     alias: str
     """The endpoint's alias, or `ENVIRONMENT_ALIAS` for the endpoint configured in the environment."""
     place: ObjectPath
@@ -33,8 +31,7 @@ class RemoteLocation:
         return self.at(key + "/") if key and not key.endswith("/") else self
 
 
-@dataclass(frozen=True, slots=True)
-class LocalLocation:
+class LocalLocation(NamedTuple):
     path: str
 
     def __str__(self) -> str:

@@ -203,7 +203,7 @@ class AccessSync:
 
 
 def _refuses_anonymous(store: S3Store, place: ObjectPath) -> bool:
-    anonymous = S3Connection(replace(store.connection.endpoint, credential=None))
+    anonymous = S3Connection(store.connection.endpoint._replace(credential=None))
     try:
         anonymous.request("HEAD", f"/{place}")
     except S3ResponseError as error:

@@ -7,7 +7,6 @@ import posixpath
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
-from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from itertools import takewhile
@@ -44,27 +43,24 @@ class ObjectPath(NamedTuple):
         return f"{self.bucket}/{self.key}"
 
 
-@dataclass(frozen=True, slots=True)
-class UploadHandle:
+class UploadHandle(NamedTuple):
     """A multipart upload in progress."""
 
     place: ObjectPath
     identifier: str
 
 
-@dataclass(frozen=True, slots=True)
-class StoredObject:
+class StoredObject(NamedTuple):
     key: str
     size: int
     modified: float
     """The modification time as a Unix timestamp."""
     etag: str
-    storage_class: str = field(default="", compare=False)
+    storage_class: str = ""
     """The storage class, if the object comes from a listing."""
 
 
-@dataclass(frozen=True, slots=True)
-class ListedPrefix:
+class ListedPrefix(NamedTuple):
     """A common prefix in a listing, ending in `/`."""
 
     prefix: str
@@ -315,8 +311,7 @@ class S3Client:
         self._request("DELETE", f"/{upload.place}", {"uploadId": upload.identifier})
 
 
-@dataclass(frozen=True, slots=True)
-class BucketConnection:
+class BucketConnection(NamedTuple):
     """The `BucketRequests` of the commands."""
 
     connection: S3Connection

@@ -16,9 +16,8 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from anvil.s3.endpoints import Endpoint
@@ -49,8 +48,7 @@ _WRONG_URL_ERRORS: Final = (ConnectionRefusedError, socket.gaierror, ssl.SSLErro
 _REGION: Final = re.compile(r"[A-Za-z0-9_-]{1,63}")
 
 
-@dataclass(frozen=True, slots=True)
-class BufferedResponse:
+class BufferedResponse(NamedTuple):
     status: int
     headers: http.client.HTTPMessage
     body: bytes
@@ -59,8 +57,7 @@ class BufferedResponse:
         return self.headers.get(name, "")
 
 
-@dataclass(frozen=True, slots=True)
-class _PreparedRequest:
+class _PreparedRequest(NamedTuple):
     method: str
     route: BucketRoute
     path: str
@@ -72,10 +69,10 @@ class _PreparedRequest:
     accepts_gzip: bool = False
 
 
-@dataclass(slots=True)
 class _RetryState:
-    attempt: int = 1
-    failing_since: float = math.inf
+    def __init__(self) -> None:
+        self.attempt = 1
+        self.failing_since = math.inf
 
 
 class _ThreadState(threading.local):
@@ -341,7 +338,7 @@ class S3Connection:
     def _request_stored_bytes(self, call: _PreparedRequest) -> http.client.HTTPResponse:
         """Repeat a read whose reply may have been unpacked, and return a reply with the object as it is stored."""
         self.close()
-        reply, _ = self._send(replace(call, accepts_gzip=True))
+        reply, _ = self._send(call._replace(accepts_gzip=True))
         if may_be_compressed_in_transit(reply.headers):
             self.close()
             reply, _ = self._send(call)

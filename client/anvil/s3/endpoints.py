@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import json
 import re
-import tempfile
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
 from anvil.s3.aws_settings import AwsSettings, CredentialSource
@@ -24,20 +22,29 @@ _ALIAS: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{1,62}")
 _AWS_HOST: Final = re.compile(r".+\.(amazonaws\.com(\.cn)?|api\.aws)")
 
 
-@dataclass(frozen=True, slots=True)
-class Endpoint:
+class Endpoint(NamedTuple):
     url: str
     region: str = DEFAULT_REGION
     credential: Credential | None = None
     """The credential that signs requests, or None for anonymous requests."""
-    key_source: str = field(default="", compare=False)
+    key_source: str = ""
     """Where the credential was found, for error messages."""
-    settings: AwsSettings | None = field(default=None, compare=False, repr=False)
+    settings: AwsSettings | None = None
     """The user's AWS configuration. Only an endpoint that comes from that configuration has it."""
-    credential_source: CredentialSource | None = field(default=None, compare=False, repr=False)
+    credential_source: CredentialSource | None = None
     """The provider that renews `credential` if it is temporary."""
-    ca_bundle: str = field(default="", compare=False)
+    ca_bundle: str = ""
     """The file of trusted certificates that `credentials.env` names."""
+
+    def __eq__(self, other: object) -> bool:
+        """Compare the URL, the region and the credential, wherever they were found."""
+        return isinstance(other, Endpoint) and self[:3] == other[:3]
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def __hash__(self) -> int:
+        return hash(self[:3])
 
     def current_credential(self) -> Credential | None:
         return self.credential_source.current() if self.credential and self.credential_source else self.credential
@@ -52,7 +59,7 @@ def read_aliases(environment: Mapping[str, str]) -> dict[str, Endpoint]:
     path = alias_file(environment)
     try:
         return {
-            name: replace(_endpoint(values), key_source=f"the alias {name!r}")
+            name: _endpoint(values)._replace(key_source=f"the alias {name!r}")
             for name, values in json.loads(path.read_bytes()).items()
         }
     except FileNotFoundError:
@@ -63,6 +70,8 @@ def read_aliases(environment: Mapping[str, str]) -> dict[str, Endpoint]:
 
 def write_aliases(environment: Mapping[str, str], aliases: Mapping[str, Endpoint]) -> None:
     """Replace the alias file atomically. Only its owner can read it."""
+    import tempfile  # noqa: PLC0415 - slow to load, and only this function needs it
+
     path = alias_file(environment)
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     document = json.dumps({name: _values(endpoint) for name, endpoint in sorted(aliases.items())}, indent=2)

@@ -8,10 +8,9 @@ from __future__ import annotations
 import hmac
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
 from datetime import datetime
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from anvil.s3.signature import ALGORITHM, SERVICE, TERMINATOR, signing_key, string_to_sign
@@ -21,11 +20,13 @@ _UNRESERVED: Final = "-._~"
 _IS_PLAIN: Final = re.compile(r"[A-Za-z0-9/._~-]*").fullmatch
 
 
-@dataclass(frozen=True, slots=True)
-class Credential:
+class Credential(NamedTuple):
     access_key: str
-    secret_key: str = field(repr=False)
-    session_token: str = field(default="", repr=False)
+    secret_key: str
+    session_token: str = ""
+
+    def __repr__(self) -> str:
+        return f"Credential(access_key={self.access_key!r})"
 
 
 def encoded_path(text: str) -> str:

@@ -7,9 +7,8 @@ import os
 import re
 import ssl
 from collections.abc import Mapping
-from dataclasses import dataclass
 from functools import cached_property
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from urllib.parse import SplitResult, urlsplit
 
 from anvil.s3.aws_settings import AwsSettings
@@ -24,14 +23,12 @@ _REGIONAL_AWS_URL: Final = re.compile(r"https://s3([.-][a-z]{2}(-[a-z]+)+-\d+)?\
 """The endpoints that a redirect may replace with that of another region. A FIPS or VPC endpoint is never replaced."""
 
 
-@dataclass(frozen=True, slots=True)
-class Proxy:
+class Proxy(NamedTuple):
     address: SplitResult
     headers: Mapping[str, str]
 
 
-@dataclass(frozen=True, slots=True)
-class BucketRoute:
+class BucketRoute(NamedTuple):
     scheme: str
     host: str
     base: str
