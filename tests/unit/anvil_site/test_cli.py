@@ -25,8 +25,16 @@ from control.services.repair.tasks import TaskDisplayState
 ROOT = Path(__file__).resolve().parents[3]
 
 
-@pytest.mark.parametrize("command", ["--help", "ls s3://photos"])
-def test_help_and_user_commands_do_not_load_django(command: str, tmp_path: Path) -> None:
+_SERVER_MODULES = {"django", "asyncio", "psycopg", "sqlite3", "difflib", "anvil_site.configuration.options"}
+_TRANSFER_MODULES = {"_colorize", "concurrent.futures", "dataclasses", "inspect", "logging", "shutil", "tempfile"}
+
+
+@pytest.mark.parametrize(
+    "command",
+    ["--help", "cp s3://photos/a .", *(f"{name} s3://photos" for name in ("ls", "stat", "du", "find", "mb", "rb")),
+     "rm s3://photos/a", "share s3://photos/a"],
+)  # fmt: skip
+def test_help_and_user_commands_load_no_slow_modules(command: str, tmp_path: Path) -> None:
     """Shells call them for completion and scripts call them in loops, so they must start quickly."""
     with socket.socket() as refusing:
         refusing.bind(("127.0.0.1", 0))
@@ -42,9 +50,11 @@ def test_help_and_user_commands_do_not_load_django(command: str, tmp_path: Path)
         arguments = [sys.executable, "-X", "importtime", "manage.py", *command.split()]
         done = subprocess.run(arguments, cwd=ROOT, capture_output=True, text=True, check=False, env=environment)
     assert "usage: anvil" in done.stdout or address in done.stderr
-    loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
+    until_the_failure = done.stderr.partition("botocore")[0]  # It decides whether to retry.
+    loaded = {line.rpartition("|")[2].strip() for line in until_the_failure.splitlines()}
     assert "anvil_site.cli" in loaded
-    assert not loaded & {"django", "asyncio"}
+    assert not loaded & _SERVER_MODULES
+    assert command.startswith("cp") or not loaded & _TRANSFER_MODULES
 
 
 def test_the_table_has_a_row_for_every_command() -> None:
