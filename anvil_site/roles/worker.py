@@ -170,8 +170,7 @@ async def serve(
         if options.cluster_secret is not None:
             following = follow_feed(feed_path(node.socket_dir), membership.show, listener.receive_message)
             await stack.enter_async_context(_background_task(following, "follow-members"))
-        relations = DjangoRelations(writable(engine.objects).require_space)
-        stack.callback(relations.close)
+        relations = stack.enter_context(contextlib.closing(DjangoRelations(writable(engine.objects).require_space)))
         assert options.jwt_secret is not None  # The secret is either configured or generated.
         callers = CallAuthenticator(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
         api = _api(options, node, health, gateway, AuthZenApplication(relations, callers), own=(engine, settings))

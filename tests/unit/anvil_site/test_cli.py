@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import gc
 import os
-import socket
 import subprocess
 import sys
+import threading
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import pytest
@@ -29,30 +31,45 @@ _SERVER_MODULES = {"django", "asyncio", "psycopg", "sqlite3", "difflib", "anvil_
 _TRANSFER_MODULES = {"_colorize", "concurrent.futures", "dataclasses", "inspect", "logging", "shutil", "tempfile"}
 
 
+class _NotFound(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.send_response(404)
+        self.end_headers()
+
+    do_HEAD = do_PUT = do_DELETE = do_GET
+
+
+@pytest.fixture(scope="module")
+def empty_store() -> Iterator[str]:
+    with HTTPServer(("127.0.0.1", 0), _NotFound) as server:
+        thread = threading.Thread(target=server.serve_forever)
+        thread.start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+        thread.join()
+
+
 @pytest.mark.parametrize(
     "command",
     ["--help", "cp s3://photos/a .", *(f"{name} s3://photos" for name in ("ls", "stat", "du", "find", "mb", "rb")),
      "rm s3://photos/a", "share s3://photos/a"],
 )  # fmt: skip
-def test_help_and_user_commands_load_no_slow_modules(command: str, tmp_path: Path) -> None:
+def test_help_and_user_commands_load_no_slow_modules(command: str, empty_store: str, tmp_path: Path) -> None:
     """Shells call them for completion and scripts call them in loops, so they must start quickly."""
-    with socket.socket() as refusing:
-        refusing.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{refusing.getsockname()[1]}"
-        environment = {name: value for name, value in os.environ.items() if name.startswith("PYTHON")} | {
-            "HOME": str(tmp_path),
-            "AWS_ENDPOINT_URL": f"http://{address}",
-            "AWS_ACCESS_KEY_ID": "key",
-            "AWS_SECRET_ACCESS_KEY": "secret",
-            "AWS_EC2_METADATA_DISABLED": "true",
-            "AWS_MAX_ATTEMPTS": "1",
-        }
-        arguments = [sys.executable, "-X", "importtime", "manage.py", *command.split()]
-        done = subprocess.run(arguments, cwd=ROOT, capture_output=True, text=True, check=False, env=environment)
-    assert "usage: anvil" in done.stdout or address in done.stderr
-    until_the_failure = done.stderr.partition("botocore")[0]  # It decides whether to retry.
-    loaded = {line.rpartition("|")[2].strip() for line in until_the_failure.splitlines()}
+    environment = {name: value for name, value in os.environ.items() if name.startswith("PYTHON")} | {
+        "HOME": str(tmp_path),
+        "AWS_ENDPOINT_URL": empty_store,
+        "AWS_ACCESS_KEY_ID": "key",
+        "AWS_SECRET_ACCESS_KEY": "secret",
+        "AWS_EC2_METADATA_DISABLED": "true",
+        "AWS_MAX_ATTEMPTS": "1",
+    }
+    arguments = [sys.executable, "-X", "importtime", "manage.py", *command.split()]
+    done = subprocess.run(arguments, cwd=ROOT, capture_output=True, text=True, check=False, env=environment)
+    assert "usage: anvil" in done.stdout or "\nanvil: " in done.stderr
+    loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
     assert "anvil_site.cli" in loaded
+    assert command == "--help" or "anvil.s3.connection" in loaded
     assert not loaded & _SERVER_MODULES
     assert command.startswith("cp") or not loaded & _TRANSFER_MODULES
 
