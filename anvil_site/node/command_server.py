@@ -12,7 +12,7 @@ import json
 import logging
 import socket
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -93,8 +93,8 @@ class CommandServer:
         with contextlib.ExitStack() as stack:
             try:
                 self._build = describe_build()
-                listener = stack.enter_context(_bind(Path(self._node.socket_dir, SOCKET_NAME)))
-                server = await asyncio.start_unix_server(self._serve, sock=listener, limit=_MAX_REQUEST_BYTES)
+                listener = stack.enter_context(_bound_socket(Path(self._node.socket_dir, SOCKET_NAME)))
+                server = await asyncio.start_unix_server(self._serve, sock=listener.dup(), limit=_MAX_REQUEST_BYTES)
                 stack.callback(server.close)
             except OSError as error:  # The drive may be full.
                 logger.info("Commands run by themselves, which takes longer", extra={"reason": str(error)})
@@ -147,12 +147,17 @@ class CommandServer:
             raise _Declined("The command has other options.")
 
 
-def _bind(path: Path) -> socket.socket:
+@contextlib.contextmanager
+def _bound_socket(path: Path) -> Iterator[socket.socket]:
     with socket.socket(socket.AF_UNIX) as listener:
         path.unlink(missing_ok=True)  # An earlier worker may have left it.
         listener.bind(str(path))
-        path.chmod(0o600)
-        return listener.dup()
+        try:
+            path.chmod(0o600)
+            yield listener
+        finally:
+            with contextlib.suppress(OSError):  # The drive may have failed.
+                path.unlink()
 
 
 def _execute(arguments: list[str], execution: _Execution) -> int:
