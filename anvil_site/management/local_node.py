@@ -69,9 +69,9 @@ def _not_running_message(paths: Sequence[Path], layout: StorageLayout, error: Ex
     return f"No node runs on {layout.root}: {error}.{stores}"
 
 
-def local_url() -> str:
+def local_url(node: RunningNode | None = None) -> str:
     """Return the local URL of the node's API port. Raise `CommandError` if the node is not running."""
-    node = require_local_node()
+    node = node or require_local_node()
     host, _, port = node.api_address.rpartition(":")
     return f"{node.scheme}://{ {'0.0.0.0': '127.0.0.1', '[::]': '[::1]'}.get(host, host) }:{port}"  # noqa: S104
 
@@ -79,4 +79,4 @@ def local_url() -> str:
 def client_url() -> str:
     """Return the local node's URL for requests with credentials. With TLS it has a host that the certificate covers."""
     node = require_local_node()
-    return node.api_url if node.scheme == "https" else local_url()
+    return node.api_url if node.scheme == "https" else local_url(node)

@@ -357,11 +357,11 @@ def without_removal_advice(
 
 
 def _member_problem(node: NodeStatus, reached: Sequence[str], just_stopped: Sequence[str]) -> str:
-    label = node.label
     if node.state == "removed":
-        return still_running_message(label)
+        return still_running_message(node.label)
     if node.member in ("", "alive") or node.state == "drained":
         return ""
+    label = node.label  # It takes a query.
     if node.member == "suspect":
         return f"The node {label} does not answer."
     if node.member == "apart":

@@ -73,7 +73,7 @@ class Command(ControlCommand):
             raise
         document, names = _ask_in_node(layout, node) if IN_NODE in options else _ask_database(layout, node)
         with contextlib.suppress(CommandError):
-            view = _view(node)  # The database may have taken a while.
+            view = view and _view(node)  # The database may have taken a while.
         if view is not None and "nodes" in document:
             # The report omits the impairments if a busy steward has not answered it at once.
             if impaired := [str(each) for each in view.impairments if not each.is_accepted]:
@@ -392,7 +392,7 @@ def _line(member: MemberView) -> dict[str, Any]:
 def _view(node: RunningNode) -> MembershipView | None:
     """Return the members as the node sees them, or None if it runs alone. Raise `CommandError` if it is down."""
     if not node.cluster_addresses:
-        _require_listening()
+        _require_listening(node)
         return None
     try:
         return fetch_view(feed_path(node.socket_dir), _TIMEOUT_SECONDS)
@@ -403,9 +403,9 @@ def _view(node: RunningNode) -> MembershipView | None:
         ) from error
 
 
-def _require_listening() -> None:
+def _require_listening(node: RunningNode) -> None:
     """Raise `CommandError` unless the node accepts connections. A killed node leaves a stale description behind."""
-    url = urlsplit(local_url())
+    url = urlsplit(local_url(node))
     try:
         socket.create_connection((url.hostname, url.port or 0), _TIMEOUT_SECONDS).close()
     except OSError as error:
