@@ -64,6 +64,8 @@ _MEMBER_COMMANDS = ("cluster_recover", "config", "database_upgrade", "recover", 
 """The commands that need a cluster member's options, although `anvil` opens no database for them."""
 _KEY_COMMANDS = ("backup_create", "backup_restore", "backup_verify", "smoke", "speedtest", "verify")
 """The commands whose server keys are checked before they run. Those of the others are checked when they are used."""
+_BRIEF_COMMANDS = ("du", "find", "ls", "mb", "rb", "rm", "share", "stat")
+"""The client commands that skip the interpreter's teardown, which would take a twentieth of their time."""
 _NODE_LOCATIONS = ("STORAGE_PATH", "ENV_FILE")
 _OVERVIEW = """\
 usage: anvil COMMAND ...
@@ -303,7 +305,11 @@ def _run_client_command(arguments: Sequence[str]) -> NoReturn:
 
         os.environ[FALLBACK_STORAGE_PATH] = storage_path
     _drop_container_root(arguments[:1], storage_path)
-    sys.exit(run(arguments, _completions() if arguments[0] == "completion" else None))
+    status = run(arguments, _completions() if arguments[0] == "completion" else None)
+    if status == 0 and arguments[0] in _BRIEF_COMMANDS:  # The output is flushed, and no file is open.
+        sys.stderr.flush()
+        os._exit(0)
+    sys.exit(status)
 
 
 def _completions() -> Mapping[str, Sequence[str]]:
