@@ -6,11 +6,10 @@ Both must be sorted by the code points of their names, as a `ListingSpool` is.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from typing import NamedTuple
 
 
-@dataclass(frozen=True, slots=True)
-class TreeEntry:
+class TreeEntry(NamedTuple):
     name: str
     """The name relative to the folder or prefix."""
     size: int
@@ -29,8 +28,7 @@ class TreeEntry:
         return not self.size and self.name.endswith("/")
 
 
-@dataclass(frozen=True, slots=True)
-class EntryPair:
+class EntryPair(NamedTuple):
     """The source and target entries with the same name. A side that lacks the name is None."""
 
     source: TreeEntry | None

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import unquote
@@ -59,7 +58,7 @@ def resolve_link(session: CommandSession, side: ComparisonSide) -> TreeEntry | N
     if reply is None or not reply.header(LINK_HEADER):
         return None
     found = object_from_headers(entry.name, reply)
-    return replace(entry, size=found.size, modified=found.modified, etag=found.etag)
+    return entry._replace(size=found.size, modified=found.modified, etag=found.etag)
 
 
 def link_target(session: CommandSession, side: ComparisonSide) -> str:

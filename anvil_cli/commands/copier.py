@@ -7,7 +7,6 @@ import os
 import stat
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -35,16 +34,15 @@ _PREFETCH_BYTES: Final = 64 << 10
 _SOURCE_CHANGED: Final = "it was kept because it changed while it was copied: run the command again"
 
 
-@dataclass(slots=True)
 class Copier:
-    session: CommandSession
-    moves: bool = False
-    dry_run: bool = False
-    content_type: str = ""
-    copies_tags: bool = True
-    has_failed: bool = False
-    on_copied: Callable[[TreeEntry, UploadResult | None], None] = lambda source, written: None
-    """Receives each source as it was copied, and the new object, or None after a download."""
+    def __init__(
+        self, session: CommandSession, *, moves: bool, dry_run: bool, content_type: str, copies_tags: bool
+    ) -> None:
+        self.session, self.moves, self.dry_run = session, moves, dry_run
+        self.content_type, self.copies_tags = content_type, copies_tags
+        self.has_failed = False
+        self.on_copied: Callable[[TreeEntry, UploadResult | None], None] = lambda source, written: None
+        """Receives each source as it was copied, and the new object, or None after a download."""
 
     def check(self, source: Location, target: Location) -> None:
         """Raise `UsageError` if the command does not support this combination of source and target."""
@@ -171,7 +169,7 @@ class Copier:
             if self.moves and description is not None:
                 wait_for_later_date(target.path, description)
             self._download(source, found, target.path)
-        self.on_copied(replace(entry, size=found.size, modified=found.modified, etag=found.etag), written)
+        self.on_copied(entry._replace(size=found.size, modified=found.modified, etag=found.etag), written)
         if self.moves:
             assert description is not None
             self._remove_source(source, description, target)

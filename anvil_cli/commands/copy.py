@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import chain, pairwise
 from pathlib import Path
+from typing import Final
 
 from anvil.s3.errors import CommandFailed, UsageError
 from anvil_cli.commands.copier import Copier, TransferTask, join_location
@@ -16,6 +17,9 @@ from anvil_cli.patterns import NameFilter
 from anvil_cli.s3.locations import STREAM, LocalLocation, Location, RemoteLocation
 from anvil_cli.session import CommandSession
 from anvil_cli.tree_diff import TreeEntry
+
+_INLINE_BYTES: Final = 1 << 20
+"""The size up to which a single file is copied without the thread pools, which are slow to load."""
 
 
 class _Source:
@@ -79,7 +83,13 @@ def copy_all(
         to_disk = isinstance(target, LocalLocation)
         return copier.task(source.location_of(entry), entry, partial(place, entry.name), to_disk=to_disk)
 
-    if len(sources) == 1 and not (copier.moves and sources[0].is_folder):
+    if len(sources) == 1 and not sources[0].is_folder:
+        for entry in sources[0].entries:
+            if 0 < entry.size <= _INLINE_BYTES and not copier.moves:
+                task(sources[0], entry)()
+            else:
+                session.run([task(sources[0], entry)])
+    elif len(sources) == 1 and not copier.moves:
         session.run(task(sources[0], entry) for entry in sources[0].entries)
     else:
         _run_planned(copier, sources, task)

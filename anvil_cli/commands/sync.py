@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial
 from itertools import dropwhile
 from pathlib import Path
@@ -162,7 +161,7 @@ class FolderSync:
         for entry in entries:
             with self._copier.reporting(join_location(self._source, entry.name)):
                 if self._is_absent(entry.name):
-                    absent.append(replace(entry, etag="") if entry.is_folder_marker else entry)
+                    absent.append(entry._replace(etag="") if entry.is_folder_marker else entry)
         if isinstance(self._target, RemoteLocation):
             prefix = self._target.folder().place.key
             etags = {prefix + entry.name: entry.etag for entry in absent}

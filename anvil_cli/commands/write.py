@@ -44,4 +44,10 @@ def sync(session: CommandSession, arguments: Namespace, chosen: NameFilter) -> N
 
 def _copier(session: CommandSession, arguments: Namespace) -> Copier:
     moves = arguments.command == "mv"
-    return Copier(session, moves, arguments.dry_run, arguments.content_type or "", not arguments.no_tags)
+    return Copier(
+        session,
+        moves=moves,
+        dry_run=arguments.dry_run,
+        content_type=arguments.content_type or "",
+        copies_tags=not arguments.no_tags,
+    )

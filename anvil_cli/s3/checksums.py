@@ -6,15 +6,13 @@ import base64
 import hashlib
 import zlib
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 _LARGE_BYTES: Final = 64 << 20
 """The size from which a faster CRC implementation than zlib's is worth its import time."""
 
 
-@dataclass(frozen=True, slots=True)
-class CrcAlgorithm:
+class CrcAlgorithm(NamedTuple):
     header: str
     width: int
     step: Callable[[bytes, int], int]

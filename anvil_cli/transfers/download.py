@@ -10,10 +10,9 @@ import os
 import random
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import BinaryIO, Final, NamedTuple
 
 from anvil.s3.client import ObjectPath, S3Client, StoredObject
 from anvil.s3.connection import BufferedResponse
@@ -36,8 +35,7 @@ _CHECKSUM_MODE: Final = {"x-amz-checksum-mode": "ENABLED"}
 _CHECK_PROXIES: Final = "try again, and check that no proxy changes the content"
 
 
-@dataclass(frozen=True, slots=True)
-class Downloader:
+class Downloader(NamedTuple):
     store: S3Client
     workers: TransferPool
 

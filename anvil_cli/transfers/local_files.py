@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import os
 import stat
-import tempfile
 import threading
 import weakref
 from collections.abc import Callable, Iterator
@@ -205,5 +204,7 @@ class DownloadFolder:
 
 
 def is_case_insensitive(folder: Path) -> bool:
+    import tempfile  # noqa: PLC0415 - slow to load, and few copies need it
+
     with tempfile.NamedTemporaryFile(dir=folder, prefix=PARTIAL_PREFIX) as file:
         return Path(file.name).with_name(Path(file.name).name.upper()).exists()

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import quote, urlencode
 
 from anvil.s3.client import ObjectPath, S3Client, StoredObject, UploadHandle, decode_header
@@ -23,8 +21,7 @@ _WITHOUT_TAGS: Final = "add --no-tags to copy it without them"
 _NO_TAGS: Final = f"the target does not support tags: {_WITHOUT_TAGS}"
 
 
-@dataclass(frozen=True, slots=True)
-class ObjectCopier:
+class ObjectCopier(NamedTuple):
     source: S3Client
     uploader: Uploader
     advance: ProgressCallback
@@ -116,6 +113,8 @@ class ObjectCopier:
     ) -> StoredPart:
         """Relay one part of a very large object, which can have up to 5 GiB, without holding it in memory."""
         end = span.start + span.length
+        import tempfile  # noqa: PLC0415 - slow to load, and few copies need it
+
         with tempfile.TemporaryFile() as file:
             for start in range(span.start, end, SMALL_BYTES):
                 file.write(read_span(self.source, place, found, PartRange(1, start, min(SMALL_BYTES, end - start))))

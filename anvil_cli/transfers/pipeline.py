@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
 from time import monotonic
 from typing import Final
 
@@ -23,12 +22,11 @@ PendingResponse = AbstractContextManager[None]
 """A request sent in advance. Entering the context waits until the response starts to arrive."""
 
 
-@dataclass(frozen=True, slots=True)
 class PrefetchedTask:
     """A task whose request can optionally be sent before the task starts."""
 
-    request: Callable[[], PendingResponse]
-    task: Callable[[], None]
+    def __init__(self, request: Callable[[], PendingResponse], task: Callable[[], None]) -> None:
+        self.request, self.task = request, task
 
     def __call__(self) -> None:
         self.task()

@@ -9,9 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
@@ -48,8 +46,7 @@ class _FileChanged(Exception):
     """The file no longer has the content that was sent."""
 
 
-@dataclass(frozen=True, slots=True)
-class Uploader:
+class Uploader(NamedTuple):
     store: S3Client
     workers: TransferPool
     state: Path
@@ -182,6 +179,8 @@ class Uploader:
         try:
             self.state.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError:  # Without a state directory, as in some containers, the upload cannot be resumed.
+            import tempfile  # noqa: PLC0415 - slow to load, and few copies need it
+
             with tempfile.TemporaryFile(buffering=0) as record:
                 return self._upload_multipart(source, place, headers, advance, record)
         with locked_file(self.state / name, f"another process uploads {source.path}") as record:
@@ -232,8 +231,7 @@ class Uploader:
         return self.complete(upload, parts)
 
 
-@dataclass(frozen=True, slots=True)
-class _OpenFile:
+class _OpenFile(NamedTuple):
     path: str
     file: BinaryIO
     size: int

@@ -5,12 +5,14 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor, as_completed, wait
 from functools import partial
 from queue import SimpleQueue
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from anvil_cli.transfers.pipeline import DownloadPipeline, PrefetchedTask
+
+if TYPE_CHECKING:
+    from concurrent.futures import Future, ThreadPoolExecutor
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -24,18 +26,27 @@ _PIPELINE_QUEUE_SIZE: Final = 2_000
 class TransferPool:
     def __init__(self, count: int) -> None:
         self._count = count
-        self._files = ThreadPoolExecutor(count, "files")
-        self._parts = ThreadPoolExecutor(count, "parts")
-        self._piped = ThreadPoolExecutor(1, "pipeline")
+        self._pools: dict[str, ThreadPoolExecutor] = {}
+
+    def _pool(self, name: str) -> ThreadPoolExecutor:
+        """Make a pool on first use, because loading `concurrent.futures` takes longer than copying a small file."""
+        if name not in self._pools:
+            from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415
+
+            self._pools.setdefault(name, ThreadPoolExecutor(1 if name == "pipeline" else self._count, name))
+        return self._pools[name]
 
     def close(self) -> None:
         """Wait for the work in progress, and end the threads."""
-        for pool in (self._files, self._piped, self._parts):
-            pool.shutdown()
+        for name in ("files", "pipeline", "parts"):
+            if name in self._pools:
+                self._pools[name].shutdown()
 
     def parts(self, work: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
         """Apply `work` to the items concurrently and return the results in order. A failure cancels pending items."""
-        futures = [self._parts.submit(work, item) for item in items]
+        from concurrent.futures import wait  # noqa: PLC0415
+
+        futures = [self._pool("parts").submit(work, item) for item in items]
         try:
             for future in futures:
                 future.result()
@@ -50,7 +61,7 @@ class TransferPool:
         """Apply `work` concurrently and yield the results in order, with at most `ahead` items in memory."""
         running: deque[Future[Result]] = deque()
         for item in items:
-            running.append(self._parts.submit(work, item))
+            running.append(self._pool("parts").submit(work, item))
             if len(running) >= ahead:
                 yield running.popleft().result()
         while running:
@@ -58,10 +69,12 @@ class TransferPool:
 
     def run(self, tasks: Iterable[Callable[[], None]]) -> None:
         """Run file tasks concurrently. Each task reports its own result, and an exception aborts the whole run."""
+        from concurrent.futures import as_completed  # noqa: PLC0415
+
         pipeline = DownloadPipeline(self._count)
         aborted = threading.Event()
-        backlog = _Backlog(self._files, self._count, self._count * _QUEUE_PER_THREAD, aborted)
-        piped = _Backlog(self._piped, 1, _PIPELINE_QUEUE_SIZE, aborted, when_empty=pipeline.finish)
+        backlog = _Backlog(self._pool("files"), self._count, self._count * _QUEUE_PER_THREAD, aborted)
+        piped = _Backlog(self._pool("pipeline"), 1, _PIPELINE_QUEUE_SIZE, aborted, when_empty=pipeline.finish)
         try:
             try:
                 for task in tasks:

@@ -51,9 +51,14 @@ def empty_store() -> Iterator[str]:
 
 @pytest.mark.parametrize(
     "command",
-    ["--help", "cp s3://photos/a .", *(f"{name} s3://photos" for name in ("ls", "stat", "du", "find", "mb", "rb")),
-     "rm s3://photos/a", "share s3://photos/a"],
-)  # fmt: skip
+    [
+        "--help",
+        "cp README.md s3://photos/",
+        "cp s3://photos/a .",
+        *(f"{name} s3://photos" for name in ("ls", "stat", "du", "find", "mb", "rb")),
+        *(f"{name} s3://photos/a" for name in ("rm", "share")),
+    ],
+)
 def test_help_and_user_commands_load_no_slow_modules(command: str, empty_store: str, tmp_path: Path) -> None:
     """Shells call them for completion and scripts call them in loops, so they must start quickly."""
     environment = {name: value for name, value in os.environ.items() if name.startswith("PYTHON")} | {
@@ -71,7 +76,7 @@ def test_help_and_user_commands_load_no_slow_modules(command: str, empty_store: 
     assert "anvil_site.cli" in loaded
     assert command == "--help" or "anvil.s3.connection" in loaded
     assert not loaded & _SERVER_MODULES
-    assert command.startswith("cp") or not loaded & _TRANSFER_MODULES
+    assert not loaded & _TRANSFER_MODULES
 
 
 def test_the_table_has_a_row_for_every_command() -> None:
