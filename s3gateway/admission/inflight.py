@@ -192,6 +192,12 @@ class InflightRequest:
         if self.traffic is not None:
             self.traffic.leave(self.requester.flow[1])
             self.traffic = None
+        self.notice_disconnect()  # Otherwise closed streams would count towards that limit until the next sweep.
+
+    def notice_disconnect(self) -> None:
+        """Cancel the request as soon as its client leaves. This has no effect until the body has been read."""
+        if self.watcher is None and self.stream is not None and self.stream.finished:
+            self.watcher = self.task.get_loop().create_task(_watch_disconnect(self, self.stream))
 
     async def throttle_upload(self, size: int) -> None:
         """Charge `size` received bytes to the tenant's upload limit, and wait until it may send more."""
@@ -473,8 +479,8 @@ class InflightRequests:
                 _cancel(inflight, CancelReason.CLIENT_STALLED if inflight.waits_for_client else CancelReason.OVERDUE)
             elif inflight.is_below_min_rate():
                 _cancel(inflight, CancelReason.CLIENT_SLOW)
-            elif inflight.watcher is None and inflight.stream is not None and inflight.stream.finished:
-                inflight.watcher = self._loop.create_task(_watch_disconnect(inflight, inflight.stream))
+            else:
+                inflight.notice_disconnect()
         self._tenants.sweep()
         metrics.LOOP_LAG_SECONDS.set(max(0.0, now - self._sweep_due_at) if self._requests else 0.0)
         metrics.S3_TRANSFER_BYTES.set(self.reserved_bytes)

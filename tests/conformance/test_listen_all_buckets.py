@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from dataplane.watch.watches import MAX_TENANT_WATCHES
 from tests.support.identities import allow, document, new_user, settles
 from tests.support.requests.listen import listening
 from tests.support.s3_node import S3Node
@@ -56,3 +57,9 @@ def test_all_buckets_that_the_caller_may_list_including_new_ones(s3_node: S3Node
 def test_a_caller_who_may_list_no_bucket_is_refused(s3_node: S3Node, bucket: str) -> None:
     _, app = new_user(s3_node, document({"Effect": "Deny", "Action": "s3:ListBucket", "Resource": "*"}))
     assert app.raw("GET", "/", "events=s3:*").code == "AccessDenied"
+
+
+def test_a_closed_watch_does_not_count_towards_the_limit(s3_node: S3Node, bucket: str) -> None:
+    for _ in range(3 * MAX_TENANT_WATCHES):
+        with listening(s3_node.main, "/"):  # It asserts the status 200.
+            pass

@@ -105,5 +105,5 @@ def cases() -> Iterator[Case]:
     }
     for name, requests in by_name.items():
         yield Case(f"s3:{name}", requests, compared=False)
-    # A tenant may have only sixteen watches of all buckets, including those that are still being closed.
+    # A tenant may have only sixteen watches of all buckets.
     yield Case("s3:ListenAllBuckets", _listen_everywhere, slow=True, compared=False, concurrent=False)
