@@ -207,11 +207,13 @@ class S3Node:
 
     def audit_entries(self, **filters: str) -> list[dict[str, Any]]:
         """Return the newest audit entries that match the REST API's filters."""
-        url, headers = (
-            f"http://127.0.0.1:{self.process.admin_port}/api/v1/audit/",
-            {"Authorization": f"Token {self._token}"},
+        return list(self.rest_get("audit", **filters).json()["results"])
+
+    def rest_get(self, resource: str, **parameters: str) -> requests.Response:
+        url = f"http://127.0.0.1:{self.process.admin_port}/api/v1/{resource}/"
+        return requests.get(
+            url, parameters, headers={"Authorization": f"Token {self._token}"}, timeout=PATIENCE_SECONDS
         )
-        return list(requests.get(url, filters, headers=headers, timeout=PATIENCE_SECONDS).json()["results"])
 
     @cached_property
     def _token(self) -> str:

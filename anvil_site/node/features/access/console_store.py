@@ -7,6 +7,7 @@ import threading
 from collections.abc import Collection
 from concurrent.futures import wait
 
+from django.db import connections
 from starlette.types import ASGIApp, Message
 
 from anvil_durability.node_state.primary_store import find_layout
@@ -32,6 +33,7 @@ def store_access(gateway: ASGIApp, node: RunningNode, options: Options) -> Store
 
     def send(request: StoreRequest) -> StoreResponse:
         """Send a request and wait for its response. This must not be called from the event loop's thread."""
+        _release_connections()
         progress = threading.Event()
         future = asyncio.run_coroutine_threadsafe(_exchange(gateway, request, _tls_version(options), progress), loop)
         while not wait([future], TIMEOUT_SECONDS).done:
@@ -44,6 +46,13 @@ def store_access(gateway: ASGIApp, node: RunningNode, options: Options) -> Store
     port = int(node.api_address.rpartition(":")[2])
     credentials = find_layout(options.storage_paths).credentials.absolute()
     return StoreAccess(node.region, options.public_api or "", port, send, credentials, node.scheme, _find_problem)
+
+
+def _release_connections() -> None:
+    """Return this thread's connections to their pools. The gateway needs the same pools to answer."""
+    for connection in connections.all(initialized_only=True):
+        if not connection.in_atomic_block:
+            connection.close()
 
 
 def _find_problem(setting: str, document: bytes, tiers: Collection[str]) -> str:
