@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
+from functools import partial
 from typing import Final
 
 from dataplane.errors import DomainError
@@ -44,7 +45,9 @@ async def select_object_content(call: Call) -> Response:
     version = await unseal_version(call, call.bucket, version)
     require_restored(call.settings, version)
     await call.hold(response_memory(version, version.size, call.settings))
-    frames = queries.run(selection, version.size, lambda start, stop: call.objects.read(version, start, stop))
+    principal = call.context.principal
+    caller = None if principal is None else (principal.tenant_id, principal.credential_id, principal.access_key)
+    frames = queries.run(selection, version.size, partial(call.objects.read, version), caller=caller)
     events = _events(call, selection, frames)
     return Response(
         200, [(b"content-type", b"application/octet-stream")], PrefetchedIterator(await anext(events), events)

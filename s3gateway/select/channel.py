@@ -2,6 +2,8 @@
 
 query -> gateway     frames, each with a kind, a payload length and the payload
 gateway -> query     a length-prefixed pickled `QueryTask`, then exactly the requested bytes, in order
+
+After the frames REUSABLE and DONE, the process is silent until it gets another task.
 """
 
 from __future__ import annotations
@@ -12,7 +14,7 @@ import socket
 import threading
 from dataclasses import dataclass
 from struct import Struct
-from typing import Final
+from typing import Final, Protocol
 
 from s3gateway.select.selection import SelectRequest
 
@@ -27,6 +29,8 @@ class FrameKind(enum.IntEnum):
     """The end of the query, with the same payload as COUNTED."""
     REFUSED = 5
     """An error. The payload holds the code and the message, separated by NUL."""
+    REUSABLE = 6
+    """The announcement that the process will accept another task after DONE."""
 
 
 FRAME: Final = Struct(">BI")
@@ -45,24 +49,35 @@ class QueryTask:
     cpu_seconds: int
 
 
+class ObjectSource(Protocol):
+    """The queried object, with the number of bytes that were read from it before and after decompression."""
+
+    scanned_bytes: int
+    processed_bytes: int
+
+    def read(self, start: int, stop: int) -> bytes: ...
+
+
 class QueryChannel:
     """The query process's end of the socket. It is thread-safe."""
 
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
         self._read_lock = threading.Lock()
-        self._send_lock = threading.Lock()
+        self._send_lock = threading.RLock()
+        self._is_running = False
         self._size = 0
         self._whole: bytes | None = None
         """A small object, once it has been fetched. The header of a CSV is read before its rows."""
         self.scanned_bytes = self.processed_bytes = 0
-        """The number of bytes read from the object, before and after decompression."""
 
     def task(self) -> QueryTask:
         (length,) = LENGTH.unpack(self._receive(LENGTH.size))
         # Only the gateway that started this process can write to the socket.
         task: QueryTask = pickle.loads(self._receive(length))  # noqa: S301
-        self._size = task.size
+        self._size, self._whole = task.size, None
+        self.scanned_bytes = self.processed_bytes = 0
+        self._is_running = True
         return task
 
     def read(self, start: int, stop: int) -> bytes:
@@ -82,10 +97,19 @@ class QueryChannel:
 
     def send_frame(self, kind: FrameKind, payload: bytes) -> None:
         with self._send_lock:
-            self._connection.sendall(FRAME.pack(kind, len(payload)))
-            self._connection.sendall(payload)
+            self._connection.sendall(FRAME.pack(kind, len(payload)) + payload)
 
-    def counted(self) -> bytes:
+    def send_heartbeat(self) -> None:
+        with self._send_lock:
+            if self._is_running:
+                self.send_frame(FrameKind.COUNTED, self._counted())
+
+    def send_done(self) -> None:
+        with self._send_lock:
+            self._is_running = False
+            self.send_frame(FrameKind.DONE, self._counted())
+
+    def _counted(self) -> bytes:
         """Return the payload for COUNTED and DONE. The scanned count is capped at the object's size despite rereads."""
         scanned = min(self.scanned_bytes, self._size)
         return PAIR.pack(scanned, self.processed_bytes or scanned)
@@ -99,8 +123,8 @@ class QueryChannel:
         return data
 
 
-class ObjectInMemory(QueryChannel):
-    """A channel without a gateway, for a query on the process's own data."""
+class ObjectInMemory:
+    """A source without a gateway, for a query on the process's own data."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data

@@ -1,4 +1,4 @@
-"""Parses, translates and runs one query with DuckDB in a resource-limited process, and streams the rows.
+"""Parses, translates and runs queries with DuckDB in a resource-limited process, and streams the rows.
 
 DuckDB can open only the queried object. File access, network access and extensions are disabled, and the configuration
 is locked, before it sees any client input.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import io
 import re
+import resource
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -17,7 +18,7 @@ from fsspec import AbstractFileSystem
 from sqlglot import exp
 
 from dataplane.runtime.sandbox.fork_loop import set_resource_limits
-from s3gateway.select.channel import FrameKind, QueryChannel
+from s3gateway.select.channel import FrameKind, ObjectSource, QueryChannel, QueryTask
 from s3gateway.select.conversions import as_output
 from s3gateway.select.errors import SelectError
 from s3gateway.select.expressions import SqlTranslator
@@ -33,6 +34,9 @@ FETCH_ROWS: Final = 500
 MESSAGE_BYTES: Final = 128 << 10
 _OVERHEAD_BYTES: Final = 512 << 20
 """The writable address space allowed beyond DuckDB's memory limit, for Python and untracked allocations."""
+_REUSE_GROWTH_KIB: Final = 96 << 10
+_REUSE_CPU_SHARE: Final = 0.01
+"""A process takes another task while it has grown by less than the first, and used less than this of its CPU time."""
 
 
 class _ObjectFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has no types
@@ -58,21 +62,38 @@ class _ObjectFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has
 
 
 def run(link: QueryChannel, engine: QueryEngine) -> None:
-    """Receive a task, run its query, and send the rows or the error to the gateway."""
+    """Run the gateway's tasks, until one fails or leaves this process with too little of its limits."""
     task = link.task()
     # This is a backstop in case DuckDB exceeds its own memory limit.
     set_resource_limits(memory_bytes=task.memory_bytes + _OVERHEAD_BYTES, cpu_seconds=task.cpu_seconds)
+    engine.lock(task.memory_bytes)
+    at_start = resource.getrusage(resource.RUSAGE_SELF)
+    while _answer(link, task, engine):
+        used = resource.getrusage(resource.RUSAGE_SELF)
+        is_reusable = (
+            used.ru_maxrss - at_start.ru_maxrss < _REUSE_GROWTH_KIB
+            and used.ru_utime + used.ru_stime < task.cpu_seconds * _REUSE_CPU_SHARE
+        )
+        if is_reusable:
+            link.send_frame(FrameKind.REUSABLE, b"")
+        link.send_done()
+        if not is_reusable:
+            return
+        task = link.task()
+
+
+def _answer(link: QueryChannel, task: QueryTask, engine: QueryEngine) -> bool:
+    """Send the rows of a query or its error, and return whether it has succeeded."""
     try:
-        engine.lock(task.memory_bytes)
-        query = SelectQuery(link, task.selection, task.size, engine)
-        for payload in query.records():
+        for payload in SelectQuery(link, task.selection, task.size, engine).records():
             link.send_frame(FrameKind.RECORDS, payload)
     except SelectError as refusal:
         link.send_frame(FrameKind.REFUSED, f"{refusal.code}\0{refusal.message}".encode())
     except MemoryError:
         link.send_frame(FrameKind.REFUSED, b"ExternalEvalException\0The query needs more memory than one may take.")
     else:
-        link.send_frame(FrameKind.DONE, link.counted())
+        return True
+    return False
 
 
 class QueryEngine:
@@ -89,6 +110,7 @@ class QueryEngine:
             "autoinstall_known_extensions = false",
             "autoload_known_extensions = false",
             "temp_directory = ''",
+            "enable_external_file_cache = false",  # All objects have the same path and time.
             "TimeZone = 'UTC'",
             "integer_division = true",
             f"allowed_paths = ['{REMOTE_FILE}']",
@@ -104,7 +126,7 @@ class QueryEngine:
 class SelectQuery:
     """A prepared S3 Select query. Errors in the client's SQL or object raise `SelectError`."""
 
-    def __init__(self, link: QueryChannel, selection: SelectRequest, size: int, engine: QueryEngine) -> None:
+    def __init__(self, link: ObjectSource, selection: SelectRequest, size: int, engine: QueryEngine) -> None:
         self._selection = selection
         statement = parse_statement(selection.expression)
         self._feed = engine.files.feed = ObjectInput(link, selection, size)

@@ -50,7 +50,7 @@ def _serve(prepared: engine.QueryEngine, connection: socket.socket) -> NoReturn:
         engine.run(link, prepared)
         status = 0
     except ConnectionError:
-        pass  # The gateway canceled the query.
+        pass  # The gateway canceled the query, or has no other.
     except Exception:
         traceback.print_exc()
         link.send_frame(FrameKind.REFUSED, b"InternalError\0")
@@ -64,7 +64,7 @@ def _watch(connection: socket.socket, link: QueryChannel) -> None:
     poll.register(connection, select.POLLRDHUP)
     with suppress(OSError):
         while not poll.poll(HEARTBEAT_SECONDS * 1000):
-            link.send_frame(FrameKind.COUNTED, link.counted())
+            link.send_heartbeat()
     os._exit(1)
 
 

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator
 from itertools import chain
 from typing import IO, Any, Final, NamedTuple
 
-from s3gateway.select.channel import QueryChannel
+from s3gateway.select.channel import ObjectSource
 from s3gateway.select.errors import SelectError
 from s3gateway.select.selection import CsvInput, JsonInput, SelectRequest
 
@@ -34,7 +34,7 @@ MAX_KEPT_BYTES: Final = 32 << 20
 class RemoteFile(io.RawIOBase):
     """A seekable file that fetches the object's bytes in [start, stop) from the gateway on demand."""
 
-    def __init__(self, link: QueryChannel, start: int, stop: int) -> None:
+    def __init__(self, link: ObjectSource, start: int, stop: int) -> None:
         self._link, self._start, self._stop = link, start, stop
         self._position = start
 
@@ -109,7 +109,7 @@ class _KeptPiece(NamedTuple):
 class ObjectInput:
     """The decompressed data of a CSV or JSON object, which can be read repeatedly."""
 
-    def __init__(self, link: QueryChannel, selection: SelectRequest, size: int) -> None:
+    def __init__(self, link: ObjectSource, selection: SelectRequest, size: int) -> None:
         self._link, self._selection, self._size = link, selection, size
         self.failure: SelectError | None = None
         """The error that ended the last read early, if any."""

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import pickle
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Callable, Hashable
 from contextlib import aclosing
 from dataclasses import dataclass
 from importlib.util import find_spec
-from typing import Final
+from typing import Final, NamedTuple
 
 from dataplane.runtime.fairness.requester import current_requester
 from dataplane.runtime.sandbox.fork_server import ForkServer
@@ -43,6 +43,15 @@ class QueryLimits:
     """The DuckDB memory limit for each query."""
     cpu_seconds: int = 600
     """The CPU time limit for each query."""
+    idle_seconds: float = 10.0
+    """The time for which a process waits for its caller's next query."""
+
+
+class _IdleProcess(NamedTuple):
+    caller: Hashable
+    reader: asyncio.StreamReader
+    writer: asyncio.StreamWriter
+    expiry: asyncio.TimerHandle
 
 
 class QueryRunner:
@@ -54,21 +63,28 @@ class QueryRunner:
             "queries", limits.parallel, max_waiting=limits.waiting, wait_seconds=limits.wait_seconds
         )
         self._fork_server = ForkServer("s3gateway.select.fork_server")
+        self._idle: list[_IdleProcess] = []
 
     async def close(self) -> None:
         """Stop the fork server. Running queries exit when their requests end."""
+        while self._idle:
+            self._dismiss(self._idle[0])
         await self._fork_server.close()
 
     async def run(
-        self, selection: SelectRequest, size: int, read: RangeReader
+        self, selection: SelectRequest, size: int, read: RangeReader, *, caller: Hashable = None
     ) -> AsyncGenerator[tuple[FrameKind, bytes]]:
         """Run a query and yield its frames: RECORDS and COUNTED, followed by DONE or REFUSED.
+
+        A new process takes ten times as long as a small query, so the next query of the same `caller` may reuse this
+        one's. It then holds nothing that the caller has not had. None stands for an unknown caller.
 
         Raises `Overloaded`, `QueryProcessError` or any error from `read`. Close the generator if it is not consumed to
         the end.
         """
         async with self._slots.hold(current_requester.get().flow[0]):
-            reader, writer = await self._fork_server.connect()
+            reader, writer = self._take_idle(caller) or await self._fork_server.connect()
+            is_reusable = is_kept = False
             try:
                 task = pickle.dumps(QueryTask(selection, size, self._limits.memory_bytes, self._limits.cpu_seconds))
                 writer.write(LENGTH.pack(len(task)) + task)
@@ -77,11 +93,37 @@ class QueryRunner:
                     if kind is FrameKind.WANTED:
                         await _send(writer, read, *PAIR.unpack(payload))
                         continue
+                    if kind is FrameKind.REUSABLE:
+                        is_reusable = caller is not None
+                        continue
+                    if is_kept := is_reusable and kind is FrameKind.DONE:  # The client may not wait for our return.
+                        self._keep(caller, reader, writer)
                     yield kind, payload
                     if kind in (FrameKind.DONE, FrameKind.REFUSED):
                         return
             finally:
-                writer.transport.abort()  # Discard any unsent data.
+                if not is_kept:
+                    writer.transport.abort()  # Discard any unsent data.
+
+    def _keep(self, caller: Hashable, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        expiry = asyncio.get_running_loop().call_later(self._limits.idle_seconds, lambda: self._dismiss(process))
+        process: _IdleProcess = _IdleProcess(caller, reader, writer, expiry)
+        self._idle.append(process)
+        if len(self._idle) > self._limits.parallel:
+            self._dismiss(self._idle[0])
+
+    def _take_idle(self, caller: Hashable) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
+        for process in reversed(self._idle):
+            if process.caller == caller and not process.reader.at_eof():
+                self._idle.remove(process)
+                process.expiry.cancel()
+                return process.reader, process.writer
+        return None
+
+    def _dismiss(self, process: _IdleProcess) -> None:
+        self._idle.remove(process)
+        process.expiry.cancel()
+        process.writer.transport.abort()
 
 
 async def _frame(reader: asyncio.StreamReader) -> tuple[FrameKind, bytes]:

@@ -19,7 +19,7 @@ from s3gateway.select.channel import PAIR, FrameKind
 from s3gateway.select.engine import QueryEngine
 from s3gateway.select.object_input import MAX_KEPT_BYTES
 from s3gateway.select.queries import QueryLimits, QueryProcessError, QueryRunner
-from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, SelectRequest
+from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, ParquetInput, SelectRequest
 from tests.support.process_tree import children_of, command_line_of
 from tests.support.waiting import until
 
@@ -39,7 +39,7 @@ def selection(expression: str) -> SelectRequest:
 
 @pytest.fixture
 async def queries() -> AsyncIterator[QueryRunner]:
-    queries = QueryRunner(QueryLimits(parallel=1, wait_seconds=0.1, memory_bytes=64 << 20))
+    queries = QueryRunner(QueryLimits(parallel=1, wait_seconds=0.1, idle_seconds=600, memory_bytes=64 << 20))
     yield queries
     await queries.close()
 
@@ -85,7 +85,9 @@ async def test_an_endless_compressed_line_is_refused_early(queries: QueryRunner)
     assert told[-1][1].startswith(b"OverMaxRecordSize")
 
 
-async def answer(queries: QueryRunner, request: SelectRequest, data: bytes) -> tuple[bytes, tuple[int, int], int]:
+async def answer(
+    queries: QueryRunner, request: SelectRequest, data: bytes, caller: str | None = None
+) -> tuple[bytes, tuple[int, int], int]:
     """Return the records, the reported bytes before and after decompression, and the bytes that were fetched."""
     fetched = []
 
@@ -93,7 +95,7 @@ async def answer(queries: QueryRunner, request: SelectRequest, data: bytes) -> t
         fetched.append(stop - start)
         yield data[start:stop]
 
-    told = [frame async for frame in queries.run(request, len(data), read_data)]
+    told = [frame async for frame in queries.run(request, len(data), read_data, caller=caller)]
     assert told[-1][0] is FrameKind.DONE, told[-1]
     records = b"".join(payload for kind, payload in told if kind is FrameKind.RECORDS)
     return records, PAIR.unpack(told[-1][1]), sum(fetched)
@@ -117,6 +119,42 @@ async def test_a_query_inherits_no_data_and_no_threads(queries: QueryRunner) -> 
     for data in (b"c,d\ny,2\n", b"e,f\nz,3\n"):
         assert await answer(queries, selection("SELECT * FROM S3Object"), data) == (data, (8, 8), 8)
     assert len(os.listdir(f"/proc/{fork_server()}/task")) == 1, "a lock of another thread would stay locked in a fork"
+
+
+async def test_a_process_serves_only_one_known_caller(queries: QueryRunner) -> None:
+    await answer(queries, selection("SELECT * FROM S3Object"), b"1\n", "ann")
+    [anns] = children_of(fork_server())
+    await answer(queries, selection("SELECT * FROM S3Object"), b"1\n", "ann")
+    assert children_of(fork_server()) == [anns]
+    await answer(queries, selection("SELECT * FROM S3Object"), b"1\n", "bob")
+    await until(lambda: anns not in children_of(fork_server()), "only one process may wait")
+    [bobs] = children_of(fork_server())
+    await answer(queries, selection("SELECT * FROM S3Object"), b"1\n")
+    await until(lambda: children_of(fork_server()) == [bobs], "an unknown caller's process has ended")
+
+
+async def test_a_reused_process_remembers_no_object(queries: QueryRunner, tmp_path: Path) -> None:
+    """DuckDB sees the same path, size and time in each of these."""
+    for number in (1, 2):
+        duckdb.execute(f"COPY (SELECT {number} AS a) TO '{tmp_path}/x.parquet'")
+        for source, data in (
+            (CsvInput("USE"), b"a\n%d\n" % number),
+            (JsonInput(lines=True), b'{"a": %d}\n' % number),
+            (ParquetInput(), (tmp_path / "x.parquet").read_bytes()),
+        ):
+            request = SelectRequest("SELECT a FROM S3Object", source, CsvOutput())
+            records, (scanned, _), _ = await answer(queries, request, data, "ann")
+            assert (records, scanned) == (b"%d\n" % number, len(data))
+
+
+async def test_an_idle_process_ends() -> None:
+    queries = QueryRunner(QueryLimits(idle_seconds=0.01))
+    try:
+        await answer(queries, selection("SELECT * FROM S3Object"), b"1\n", "ann")
+        await until(lambda: not children_of(fork_server()), "it has ended")
+        assert (await answer(queries, selection("SELECT * FROM S3Object"), b"2\n", "ann"))[0] == b"2\n"
+    finally:
+        await queries.close()
 
 
 async def test_a_lost_query_takes_nobody_along(queries: QueryRunner) -> None:
