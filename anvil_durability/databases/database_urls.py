@@ -122,7 +122,7 @@ def _with_pool_options(options: dict[str, Any], pool_size: int) -> dict[str, Any
         "timeout": 10.0,
         "reconnect_timeout": RECONNECT_SECONDS,
         "reconnect_failed": wait_policy.on_reconnect_failed,
-        "reset": wait_policy.restore_timeout,
+        "check": wait_policy.restore_timeout,  # With `reset`, another thread would have to return each connection.
         "connection_class": TimeoutConnection,
     }
     return {**SERVER_OPTIONS, **options, "pool": pool}

@@ -51,7 +51,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         """The source of connections to the copy. With one pool, threads that use both databases could deadlock."""
         settings = connections.settings[REGIONAL]
         if (pool := cast("Any", self).pool) is not None:
-            limits = {"min_size": 0, "max_size": pool.max_size, "reconnect_failed": None, "reset": None}
+            limits = {"min_size": 0, "max_size": pool.max_size, "reconnect_failed": None, "check": None}
             settings = settings | {"OPTIONS": settings["OPTIONS"] | {"pool": settings["OPTIONS"]["pool"] | limits}}
         return DatabaseWrapper(settings, "global_copy")
 

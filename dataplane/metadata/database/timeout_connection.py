@@ -73,7 +73,7 @@ class PoolWaitPolicy:
     def restore_timeout(self, _connection: object = None) -> None:
         """Restore the pool's timeout once a connection works.
 
-        This can also be the pool's `reset` callback, which runs for each returned connection.
+        This can also be the pool's `check` callback, which runs for each connection that it hands out.
         """
         if self._pool is not None and self._failures:
             self._pool.timeout, self._failures = self._wait_seconds, 0
