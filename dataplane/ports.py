@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Protocol
 
-from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind, NewBucketState
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind, ListedBucket, NewBucketState
 from dataplane.contracts.checksums import Checksum
 from dataplane.contracts.identity import ExternalCaller
 from dataplane.contracts.minio_admin import MinioAdminRequest, MinioAdminResponse
@@ -138,6 +138,10 @@ class Directory(Protocol):
         self, tenant_id: int, *, prefix: str = "", after: str = "", limit: int = 1000
     ) -> list[BucketRecord]:
         """Return a page of the tenant's buckets after `after`, in byte order of their names."""
+        ...
+
+    async def list_bucket_names(self, tenant_id: int, *, prefix: str, after: str, limit: int) -> list[ListedBucket]:
+        """Return the same page as `list_buckets` without the buckets' settings, which is much faster."""
         ...
 
     async def create_bucket(

@@ -23,6 +23,8 @@ class WorkerPools(NamedTuple):
     objects: int
     global_orm: int
     regional_orm: int
+    global_reads: int = 0
+    """The connections of the directory's `reader`, which come out of Django's share if that can spare one."""
 
 
 def worker_pools(options: Options) -> WorkerPools:
@@ -35,7 +37,9 @@ def worker_pools(options: Options) -> WorkerPools:
         return min(max(total // workers, least), most)
 
     objects = options.database_pool_size or share(32, 4, 8)
-    return WorkerPools(objects, share(32, 4, ORM_POOL_SIZE), share(16, 2, ORM_POOL_SIZE))
+    global_share = share(32, 4, ORM_POOL_SIZE)
+    reads = int(global_share > 4)
+    return WorkerPools(objects, global_share - reads, share(16, 2, ORM_POOL_SIZE), reads)
 
 
 def node_connections(options: Options) -> int:

@@ -62,6 +62,7 @@ from anvil_site.node.features.monitoring.statistics import TrafficWriter
 from anvil_site.node.features.queries.embeddings import create_embedder
 from anvil_site.node.features.queries.search_backend import open_search_backend
 from anvil_site.node.features.queries.tables import open_table_catalog
+from anvil_site.node.global_reader import open_global_reader
 from anvil_site.node.processes.http_servers import HttpServers
 from anvil_site.node.processes.idle_memory import HeapTrimmer
 from anvil_site.node.processes.load_table import LoadTable
@@ -468,7 +469,8 @@ async def _open_directory(
     standby = member_standby_url(options, node, GLOBAL_DATABASE)
     cache_bytes = usable_resources(os.environ).cache_memory(options.workers)
     PARSED_DOCUMENTS.capacity_bytes = cache_bytes // 2
-    directory = DjangoDirectory(
+    open_directory = partial(
+        DjangoDirectory,
         capacity_bytes=cache_bytes // 2,
         prepare=options.prepared_statements,
         standby=django_database(standby) if standby else None,
@@ -479,17 +481,16 @@ async def _open_directory(
         accountless_tenant=options.accountless_tenant,
     )
     url, direct_url = urls_by_alias(options)[GLOBAL_ALIAS], options.global_database_direct_url or ""
-    listener = InvalidationListener(
-        url,
-        directory,
-        listen_url=to_writable(direct_url) if direct_url else "",
-        ping_seconds=PING_SECONDS if node.is_member else None,  # A member's Unix socket leads to another machine.
-    )
-    try:
-        async with _background_task(listener.run(), "invalidation-listener"):
-            yield directory, listener
-    finally:
-        directory.close()
+    async with open_global_reader(options, standby) as reader:
+        with contextlib.closing(open_directory(reader=reader)) as directory:
+            listener = InvalidationListener(
+                url,
+                directory,
+                listen_url=to_writable(direct_url) if direct_url else "",
+                ping_seconds=PING_SECONDS if node.is_member else None,  # A member's socket leads to another machine.
+            )
+            async with _background_task(listener.run(), "invalidation-listener"):
+                yield directory, listener
 
 
 @asynccontextmanager

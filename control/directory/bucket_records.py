@@ -16,6 +16,7 @@ from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.erasure.profile import parse_profile
 
 VISIBLE: Final = (BucketPhase.READY, BucketPhase.DELETING)
+IS_VISIBLE: Final = f"state IN ({', '.join(repr(phase.value) for phase in VISIBLE)})"
 MAX_LOADED_DOCUMENT_BYTES: Final = 20 << 10
 """A larger document is loaded separately when it is needed, which bounds the memory of a batch of buckets."""
 
@@ -34,7 +35,7 @@ def _select(text: str, tenant_id: str = "bucket.tenant_id") -> str:
         (SELECT json_object_agg(kind, text) FROM (
             SELECT kind, {text} FROM control_bucketdocument WHERE bucket_id = bucket.id GROUP BY kind
         ) AS document (kind, text)) AS documents
-    FROM control_bucket AS bucket WHERE state IN ({", ".join(repr(phase.value) for phase in VISIBLE)})
+    FROM control_bucket AS bucket WHERE {IS_VISIBLE}
     """
 
 
@@ -54,19 +55,6 @@ _IDS_BY_REGION: Final = KeyedQuery(
     ) AS buckets
     """,
 )
-_DOCUMENT: Final = KeyedQuery(
-    "documents",
-    """
-    SELECT text FROM control_bucketdocument
-    WHERE bucket_id = split_part(wanted.key, '/', 1)::bigint AND kind = split_part(wanted.key, '/', 2)
-        AND name = substring(wanted.key FROM '^[^/]*/[^/]*/(.*)')
-    """,
-)
-
-
-def load_documents(keys: Sequence[str], *, prepare: bool = False) -> dict[str, str]:
-    """Return the texts of the documents that exist, for keys of the form `BUCKET_ID/KIND/NAME`."""
-    return {key: row.text for key, row in _DOCUMENT.rows(keys, prepare=prepare).items()}
 
 
 def load_buckets(names: Sequence[str], *, prepare: bool = False) -> dict[str, BucketRecord]:

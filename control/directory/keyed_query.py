@@ -5,10 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from types import SimpleNamespace
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakKeyDictionary
 
 from django.db import connection
+
+from dataplane.metadata.database.arrays import TextArray
+
+if TYPE_CHECKING:
+    from dataplane.metadata.database.replica import DatabaseReader
 
 _UNSTORABLE: Final = re.compile(r"[\0\ud800-\udfff]")
 _prepared: Final[WeakKeyDictionary[Any, set[str] | None]] = WeakKeyDictionary()
@@ -21,6 +26,11 @@ def named_rows(cursor: Any) -> list[SimpleNamespace]:
     return [SimpleNamespace(zip(names, row, strict=True)) for row in cursor.fetchall()]
 
 
+def _storable(keys: Sequence[str]) -> list[str]:
+    """Keys come from clients, and one that PostgreSQL rejects must not fail the others."""
+    return [key for key in keys if not _UNSTORABLE.search(key)]
+
+
 class KeyedQuery:
     """A query for the row whose key is the text `wanted.key`."""
 
@@ -31,17 +41,20 @@ class KeyedQuery:
             "SELECT wanted.key, found.* FROM unnest((SELECT %s::text[])) AS wanted (key), "
             f"LATERAL ({select} LIMIT 1) AS found"
         )
+        self._named_sql = (self._sql % "%(keys)s").encode()
+
+    async def read(self, reader: DatabaseReader, keys: Sequence[str]) -> list[tuple[Any, ...]]:
+        """Return the existing rows, each with its key first, without Django."""
+        return await reader.read(self._named_sql, {"keys": TextArray(_storable(keys))})
 
     def rows(self, keys: Sequence[str], *, prepare: bool = False) -> dict[str, Any]:
         """Return the existing rows by key, with their columns as attributes.
 
         `prepare` saves planning, which takes far longer than the lookup, if the connection is pooled.
         """
-        # Keys come from clients, and one that PostgreSQL rejects must not fail the others.
-        storable = [key for key in keys if not _UNSTORABLE.search(key)]
         with connection.cursor() as cursor:
             is_prepared = prepare and "pool" in connection.settings_dict["OPTIONS"] and self._prepare(cursor)
-            cursor.execute(f"EXECUTE {self._name} (%s)" if is_prepared else self._sql, [storable])
+            cursor.execute(f"EXECUTE {self._name} (%s)" if is_prepared else self._sql, [_storable(keys)])
             return {row.key: row for row in named_rows(cursor)}
 
     def _prepare(self, cursor: Any) -> bool:

@@ -25,8 +25,8 @@ from control.directory.bucket_records import (
     load_bucket_ids,
     load_buckets,
     load_buckets_by_id,
-    load_documents,
 )
+from control.directory.current_reads import CurrentReads
 from control.directory.identities import (
     is_administrator,
     load_administrator,
@@ -52,7 +52,7 @@ from control.services.lookup import get_region
 from control.services.names import stored_policies
 from control.services.origin import AuditOrigin
 from control.usage import holdings
-from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind, ListedBucket
 from dataplane.contracts.identity import SessionSource
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.contracts.seals import NamedKey
@@ -60,6 +60,7 @@ from dataplane.contracts.tenant_limits import QuotaUsage, TenantShare
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault import VaultTransit
 from dataplane.errors import Conflict, MetadataUnavailable
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.runtime.clock import uptime
 from dataplane.runtime.sized_cache import SizedCache
 
@@ -97,11 +98,12 @@ class DjangoDirectory:
         standby: dict[str, Any] | None = None,
         clock: Callable[[], float] = uptime,
         threads: OrmThreadPool | None = None,
+        reader: DatabaseReader | None = None,
     ) -> None:
         """Create the caches and thread pools. `accountless_tenant` is the tenant whose ARNs have no account.
 
         `standby` has Django's settings for the database that answers reads during a failover. `threads` replaces the
-        thread pools. `prepare` allows prepared statements.
+        thread pools. `prepare` allows prepared statements. `reader` is a faster way to the global database.
         """
         self._key_ring = key_ring
         self._regional = regional
@@ -115,7 +117,7 @@ class DjangoDirectory:
         self._credential_loader = self._loader("credentials", load_credentials, key_ring, accountless_tenant)
         self._app_loader = self._loader("apps", load_apps, accountless_tenant)
         self._role_loader = self._loader("roles", load_roles, accountless_tenant)
-        self._document_loader = self._loader("documents", load_documents)
+        self._current = CurrentReads(self._readers, reader, prepare=prepare)
         self._load_administrator = partial(load_administrator, accountless_tenant=accountless_tenant)
         session_bytes = capacity_bytes // _SESSION_SHARE
         cache: Callable[..., LookupCache[Any]] = partial(
@@ -242,6 +244,9 @@ class DjangoDirectory:
     ) -> list[BucketRecord]:
         return await self._readers.submit(list_buckets, tenant_id, prefix, after, limit)
 
+    async def list_bucket_names(self, tenant_id: int, *, prefix: str, after: str, limit: int) -> list[ListedBucket]:
+        return await self._current.buckets(tenant_id, prefix, after, limit)
+
     async def bucket_ids(self, tenant_id: int) -> list[int]:
         """Return the IDs of the tenant's buckets in this region."""
         return list(await self._bucket_ids.get(str(tenant_id)) or ())
@@ -332,7 +337,7 @@ class DjangoDirectory:
 
     async def read_document(self, bucket: BucketRecord, kind: DocumentKind, name: str = "") -> str | None:
         """Return the document from the database, because another worker may just have changed it."""
-        return await asyncio.shield(self._document_loader.start(f"{bucket.id}/{kind}/{name}"))
+        return await self._current.document(bucket.id, kind, name)
 
     async def list_documents(
         self, bucket: BucketRecord, kind: DocumentKind, *, after: str = "", limit: int = 100

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from types import MappingProxyType
+from typing import NamedTuple
 
 from dataplane.contracts.storage import ErasureProfile
 from dataplane.contracts.tenant_limits import Quotas, RateLimits
@@ -70,6 +71,12 @@ class NewBucketState:
     tenant_id: int
     tenant_name: str
     created: datetime
+
+
+class ListedBucket(NamedTuple):
+    name: str
+    region: str
+    created_at: datetime
 
 
 @dataclass(frozen=True, slots=True)

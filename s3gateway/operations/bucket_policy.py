@@ -72,11 +72,14 @@ async def delete_bucket_policy(call: SettingsCall) -> Response:
 
 async def get_bucket_policy_status(call: SettingsCall) -> Response:
     """Report whether the bucket is public through its policy, its ACL, its public-read setting or an object's ACL."""
-    bucket = call.bucket
-    text = await call.directory.read_document(bucket, DocumentKind.POLICY)
+    bucket, directory = call.bucket, call.directory
+    text, block, acl = await asyncio.gather(  # One statement reads all three.
+        directory.read_document(bucket, DocumentKind.POLICY),
+        fetch_public_access(directory, bucket),
+        fetch_bucket_acl(directory, bucket),
+    )
     policy = None if text is None else await read_policy(text, bucket.name)
-    block, acl = await fetch_public_access(call.directory, bucket), await fetch_bucket_acl(call.directory, bucket)
-    objects = not await enforced_owner(call.directory, bucket) and await call.objects.has_public_versions(bucket)
+    objects = not await enforced_owner(directory, bucket) and await call.objects.has_public_versions(bucket)
     sources = public_sources(BucketRules(policy, block, acl), public_read=bucket.public_read, public_objects=objects)
     xml = XmlWriter("PolicyStatus")
     xml.flag("IsPublic", bool(sources))

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.buckets import BucketRecord, DocumentKind, ListedBucket
 from dataplane.errors import BucketAlreadyOwnedByYou
 from s3gateway.authorization.bucket_lookup import RemoteRegionError, look_up_bucket
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
@@ -46,11 +46,11 @@ async def list_buckets(call: Call) -> Response:
     if tenant_id is None or (call.authorization.lists_usable and not call.settings.lists_usable_buckets):
         raise S3Error("AccessDenied")
     region = query.get("bucket-region")
-    found: list[BucketRecord] = []
+    found: list[BucketRecord | ListedBucket] = []
     more = True
     while more and len(found) <= limit:
-        page = await call.directory.list_buckets(tenant_id, prefix=prefix or "", after=after, limit=limit + 1)
-        found += await usable_buckets(call, [bucket for bucket in page if not region or bucket.region == region])
+        page, shown = await _page(call, tenant_id, prefix=prefix or "", after=after, limit=limit + 1)
+        found += [bucket for bucket in shown if not region or bucket.region == region]
         more = len(page) > limit
         after = page[-1].name if page else after
     if call.authorization.lists_usable and not found and not token:
@@ -64,6 +64,17 @@ async def list_buckets(call: Call) -> Response:
         next_token=next_token,
     )
     return xml_response(document)
+
+
+async def _page(
+    call: Call, tenant_id: int, *, prefix: str, after: str, limit: int
+) -> tuple[Sequence[BucketRecord | ListedBucket], Sequence[BucketRecord | ListedBucket]]:
+    """Return a page of the tenant's buckets, and those of them that the caller may see."""
+    if call.authorization.lists_usable:
+        records = await call.directory.list_buckets(tenant_id, prefix=prefix, after=after, limit=limit)
+        return records, await usable_buckets(call, records)
+    names = await call.directory.list_bucket_names(tenant_id, prefix=prefix, after=after, limit=limit)
+    return names, names
 
 
 async def usable_buckets(call: Call, buckets: list[BucketRecord]) -> list[BucketRecord]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.buckets import BucketRecord, ListedBucket, Versioning
 from dataplane.contracts.minio_differences import MinioDifference
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.headers import last_modified_text
@@ -23,7 +23,12 @@ def write_owner(xml: XmlWriter, tenant_name: str, element: str = "Owner") -> Non
 
 
 def buckets_document(
-    buckets: Sequence[BucketRecord], owner: str, *, regions: bool, prefix: str | None, next_token: str | None
+    buckets: Sequence[BucketRecord | ListedBucket],
+    owner: str,
+    *,
+    regions: bool,
+    prefix: str | None,
+    next_token: str | None,
 ) -> bytes:
     """Serialize `ListAllMyBucketsResult`. `regions` adds each bucket's region, as S3 does if any parameter was sent."""
     xml = XmlWriter("ListAllMyBucketsResult")

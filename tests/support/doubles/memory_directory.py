@@ -8,7 +8,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import count
 
-from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind, ListedBucket
 from dataplane.contracts.principals import Credential, Grant, Principal
 from dataplane.contracts.seals import NamedKey
 from dataplane.errors import (
@@ -103,6 +103,10 @@ class MemoryDirectory:
             if bucket.tenant_id == tenant_id and name.startswith(prefix) and name > after
         )
         return [self.buckets[name] for name in names[:limit]]
+
+    async def list_bucket_names(self, tenant_id: int, *, prefix: str, after: str, limit: int) -> list[ListedBucket]:
+        page = await self.list_buckets(tenant_id, prefix=prefix, after=after, limit=limit)
+        return [ListedBucket(bucket.name, bucket.region, bucket.created_at) for bucket in page]
 
     async def update_vector_policies(self, caller: Principal) -> None:
         """There is only one region."""
