@@ -18,9 +18,9 @@ from django.utils.functional import cached_property
 from control.iam.resource_types import IamResourceType
 from control.models import App, IamGroup, IamPolicy, IamRole, Tenant
 from control.services.iam import entities, managed_policies, minio_policies
+from control.services.iam.named_entities import GROUPS, POLICIES, ROLES, USERS
 from control.services.origin import AuditOrigin
 from dataplane.access.minio_admin import BUILT_IN_POLICIES, effective_policy
-from dataplane.access.policy.principals import ROOT_APP
 from dataplane.contracts.identity import PrincipalKind
 from dataplane.contracts.principals import Principal
 from dataplane.crypto.keys import KeyRing
@@ -92,7 +92,7 @@ class IamCall:
 
     @cached_property
     def tenant(self) -> Tenant:
-        return Tenant.objects.get(pk=self.principal.tenant_id)
+        return entities.get_tenant(self.principal.tenant_id)
 
     @property
     def origin(self) -> AuditOrigin:
@@ -150,7 +150,7 @@ class IamCall:
     @property
     def users(self) -> QuerySet[App]:
         """The tenant's IAM users, which are all its apps except the root user."""
-        return App.objects.select_related("tenant", "boundary").filter(tenant=self.tenant).exclude(name=ROOT_APP)
+        return USERS.of_tenant(self.principal.tenant_id)
 
     def caller(self) -> App:
         """Return the calling app. Raises `InvalidArgument` if the caller is not a user, for example an assumed role."""
@@ -159,18 +159,16 @@ class IamCall:
         return App.objects.select_related("tenant", "boundary").get(pk=self.principal.app_id)
 
     def user(self) -> App:
-        return entities.get_by_name(self.users, "user", self.text("UserName"))
+        return USERS.get(self.principal.tenant_id, self.text("UserName"))
 
     def user_or_caller(self) -> App:
         return self.user() if self.find("UserName") else self.caller()
 
     def group(self) -> IamGroup:
-        rows = IamGroup.objects.select_related("tenant").filter(tenant=self.tenant)
-        return entities.get_by_name(rows, "group", self.text("GroupName"))
+        return GROUPS.get(self.principal.tenant_id, self.text("GroupName"))
 
     def role(self) -> IamRole:
-        rows = IamRole.objects.select_related("tenant", "boundary").filter(tenant=self.tenant)
-        return entities.get_by_name(rows, "role", self.text("RoleName"))
+        return ROLES.get(self.principal.tenant_id, self.text("RoleName"))
 
     def owner(self) -> App | IamGroup | IamRole:
         """Return the user, group or role whose policies the operation targets."""
@@ -202,10 +200,10 @@ class IamCall:
                 raise
             return effective_policy(BUILT_IN_POLICIES[name])
 
-    def _policy_owner(self, role_tenant: Tenant | None) -> tuple[Tenant, str]:
+    def _policy_owner(self, role_tenant: Tenant | None) -> tuple[int, str]:
         if role_tenant is not None and self._request.principal is None:
-            return role_tenant, self.deployment.account_of(role_tenant.name)
-        return self.tenant, self.account
+            return role_tenant.pk, self.deployment.account_of(role_tenant.name)
+        return self.principal.tenant_id, self.account
 
     def policy_of(self, arn: str, role_tenant: Tenant | None = None) -> IamPolicy:
         """Return the tenant's or AWS's managed policy with this ARN. Raises `NoSuchResource` if there is none.
@@ -220,9 +218,9 @@ class IamCall:
             if path != "/":  # A second ARN for the same policy would evade conditions on iam:PolicyARN.
                 raise NoSuchResource("policy", arn)
             return managed_policies.get_aws_policy(name)
-        tenant, own_account = self._policy_owner(role_tenant)
-        found = IamPolicy.objects.select_related("tenant").filter(tenant=tenant, name=name, path=path).first()
-        if found is None or account != own_account:
+        tenant_id, own_account = self._policy_owner(role_tenant)
+        found = POLICIES.find_exact(tenant_id, name)
+        if found is None or found.path != path or account != own_account:
             raise NoSuchResource("policy", arn)
         return found
 

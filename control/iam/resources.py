@@ -8,8 +8,7 @@ from control.iam.call import IamCall
 from control.iam.condition_values import CREATES_RESOURCE
 from control.iam.providers import provider_arn
 from control.iam.resource_types import IamResourceType
-from control.models import App, IamGroup, IamRole
-from control.services.iam import entities
+from control.services.iam.named_entities import APPS, GROUPS, ROLES
 from dataplane.errors import NoSuchResource
 
 
@@ -41,16 +40,12 @@ def _identity_names(call: IamCall, operation: str) -> list[str]:
         IamResourceType.GROUP: "GroupName",
         IamResourceType.ROLE: "RoleName",
     }[call.subject]
-    rows: Any = {
-        IamResourceType.USER: App.objects,
-        IamResourceType.GROUP: IamGroup.objects,
-        IamResourceType.ROLE: IamRole.objects,
-    }
+    rows: Any = {IamResourceType.USER: APPS, IamResourceType.GROUP: GROUPS, IamResourceType.ROLE: ROLES}
     name = call.find(parameter) or call.principal.app_name
     if operation in CREATES_RESOURCE:
         return [f"{call.find('Path') or '/'}{name}"]
     try:
-        row = entities.get_by_name(rows[call.subject].filter(tenant=call.tenant), call.subject.value, name)
+        row = rows[call.subject].get(call.principal.tenant_id, name)
     except NoSuchResource:
         path = "/"
     else:

@@ -22,6 +22,8 @@ _SALT_BYTES: Final = 32
 _NONCE_BYTES: Final = 8
 _HEADER_BYTES: Final = _SALT_BYTES + 1 + _NONCE_BYTES
 _TAG_BYTES: Final = 16
+_USES_OF_KEY: Final = 256
+_KEPT_KEYS: Final = 64
 
 
 class SealedBodyError(ValueError):
@@ -51,8 +53,33 @@ def seal_body(
     *,
     derive: KeyDerivation = derive_key,
 ) -> bytes:
-    salt, nonce = os.urandom(_SALT_BYTES), os.urandom(_NONCE_BYTES)
-    cipher = _cipher(derive(secret_key, salt, algorithm), algorithm)
+    salt = os.urandom(_SALT_BYTES)
+    return _seal(derive(secret_key, salt, algorithm), salt, plaintext, algorithm)
+
+
+class BodySealer:
+    """Seals many bodies with one derived key, and a random nonce for each. It is not thread-safe.
+
+    With `_USES_OF_KEY` nonces of 64 bits, the chance that a key repeats one is below 2 ** -48.
+    """
+
+    def __init__(self) -> None:
+        self._keys: dict[tuple[str, SealAlgorithm], tuple[bytes, bytes, int]] = {}
+        """The key, its salt and its uses, by secret. The least recently used comes first."""
+
+    def seal(self, secret_key: str, plaintext: bytes, algorithm: SealAlgorithm) -> bytes:
+        key, salt, uses = self._keys.pop((secret_key, algorithm), (b"", b"", _USES_OF_KEY))
+        if uses == _USES_OF_KEY:
+            salt = os.urandom(_SALT_BYTES)
+            key, uses = derive_key(secret_key, salt, algorithm), 0
+        if len(self._keys) >= _KEPT_KEYS:
+            del self._keys[next(iter(self._keys))]
+        self._keys[secret_key, algorithm] = key, salt, uses + 1
+        return _seal(key, salt, plaintext, algorithm)
+
+
+def _seal(key: bytes, salt: bytes, plaintext: bytes, algorithm: SealAlgorithm) -> bytes:
+    cipher, nonce = _cipher(key, algorithm), os.urandom(_NONCE_BYTES)
     chunks = (cipher.encrypt(*arguments) for arguments in _chunks(cipher, nonce, plaintext, CHUNK_BYTES))
     return b"".join((salt, bytes([algorithm]), nonce, *chunks))
 

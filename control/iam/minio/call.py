@@ -8,20 +8,21 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from django.db.models import QuerySet
 from django.utils.functional import cached_property
 
-from control.iam.call import IamCall, IamConfig, Row
+from control.iam.call import IamCall, IamConfig
 from control.iam.condition_values import call_values
 from control.iam.minio.fields import BodyFields
 from control.iam.resource_types import IamResourceType
 from control.iam.resources import resource_arns
 from control.iam.table import IAM
-from control.models import App, Credential, IamGroup
+from control.models import App, Credential, IamGroup, Tenant
+from control.services.iam.named_entities import GROUPS, USERS
+from dataplane.access.decide import is_unrestricted
 from dataplane.access.minio_admin import AdminAction, allows_admin_call
 from dataplane.access.policy.document import PolicyRequest
 from dataplane.contracts.minio_admin import MinioAdminRequest
-from dataplane.errors import AccessDenied, InvalidArgument, NoSuchResource
+from dataplane.errors import AccessDenied, InvalidArgument
 from dataplane.ports import AccountCall
 
 MAX_LINKS: Final = 100
@@ -66,9 +67,12 @@ class AdminCall:
         self.is_authorized = False
         self._config = config
         self.iam = self._iam_call(IamResourceType.ACCOUNT, {})
-        self.tenant = self.iam.tenant
         self.origin = self.iam.origin
         self.now = datetime.fromtimestamp(request.now_seconds, UTC)
+
+    @property
+    def tenant(self) -> Tenant:
+        return self.iam.tenant
 
     @cached_property
     def fields(self) -> BodyFields:
@@ -95,6 +99,9 @@ class AdminCall:
         Both default to those of the route. `parameters` are the parameters of the IAM operations, and `own` says
         whether the call concerns the caller's own account.
         """
+        if is_unrestricted(self.principal):
+            self.is_authorized = True
+            return
         equivalent = [
             request
             for operation in operations or self.route.iam_operations
@@ -109,10 +116,11 @@ class AdminCall:
         self.is_authorized = True
 
     def user(self, name: str) -> App:
-        return _get_exact(self.iam.users, "user", name)
+        """Unlike IAM, MinIO compares names case-sensitively."""
+        return USERS.get(self.principal.tenant_id, name, exact=True)
 
     def group(self, name: str) -> IamGroup:
-        return _get_exact(self.tenant.iam_groups.all(), "group", name)
+        return GROUPS.get(self.principal.tenant_id, name, exact=True)
 
     def revision_fields(self, row_id: int, key: Credential | None) -> dict[str, str]:
         """Return the fields by which `anvil import` detects a reused name or a secret that was changed here."""
@@ -130,14 +138,6 @@ class AdminCall:
         request = self.request
         call = AccountCall("iam", parameters, self.principal, request.values, request.now_seconds, request.request_id)
         return IamCall(call, subject, self._config)
-
-
-def _get_exact(rows: QuerySet[Row], kind: str, name: str) -> Row:
-    """Return the row with exactly this name. Unlike IAM, MinIO compares names case-sensitively."""
-    found = rows.filter(name=name).first()
-    if found is None:
-        raise NoSuchResource(kind, name)
-    return found
 
 
 def parse_status(status: str) -> bool:

@@ -20,7 +20,7 @@ from control.services.invalidations import InvalidationKind
 from dataplane.access.minio_admin import has_self_service, might_allow_admin_call
 from dataplane.access.sessions import require_unlimited
 from dataplane.contracts.minio_admin import MinioAdminRequest, MinioAdminResponse, unsupported_route
-from dataplane.crypto.sealed_body import SealAlgorithm, SealedBodyError, open_body, seal_body
+from dataplane.crypto.sealed_body import BodySealer, SealAlgorithm, SealedBodyError, open_body
 from dataplane.errors import Overloaded
 
 WAITING_LIMIT: Final = 64
@@ -36,6 +36,7 @@ class AdminDispatcher:
         self._threads = threads
         self._invalidate = invalidate
         self._sealing_thread = OrmThreadPool("minio-admin", 1, repeatable=False, waiting_limit=WAITING_LIMIT)
+        self._sealer = BodySealer()
         self._unfinished: Counter[int] = Counter()
 
     def close(self) -> None:
@@ -64,14 +65,14 @@ class AdminDispatcher:
         with transaction.atomic():
             call = AdminCall(request, route, body, self._config)
             if route.changes_identities:
-                entities.lock_tenant(call.tenant.pk)
+                call.iam.tenant = entities.lock_tenant(call.principal.tenant_id)
             result = route.handler(call)
             if not call.is_authorized:
                 raise RuntimeError(f"The handler of {route.path} did not authorize its call.")
         body = b"" if result is None else json.dumps(result, default=_format_time, separators=(",", ":")).encode()
         if route.sealed_response:
             algorithm = SealAlgorithm.PBKDF2_AES_GCM if request.is_anvil_client else SealAlgorithm.ARGON2ID_AES_GCM
-            body = seal_body(secret, body, algorithm)
+            body = self._sealer.seal(secret, body, algorithm)
         return MinioAdminResponse(route.status, body)
 
 

@@ -9,6 +9,7 @@ from typing import Any
 from control.iam.minio.call import MAX_LINKS, AdminCall, without_empty
 from control.models import App, IamGroup, IamPolicy
 from control.services.iam import identity_policies, minio_policies
+from control.services.iam.named_entities import POLICIES
 from dataplane.access.minio_admin import BUILT_IN_POLICIES
 from dataplane.contracts.minio_admin import MinioAdminError
 from dataplane.errors import InUse, InvalidArgument, MalformedPolicy
@@ -20,7 +21,7 @@ def attached_names(owner: App | IamGroup) -> list[str]:
 
 def add_policy(call: AdminCall) -> None:
     name = call.parameter("name")
-    if name in BUILT_IN_POLICIES or call.tenant.iam_policies.filter(name=name).exists():
+    if name in BUILT_IN_POLICIES or POLICIES.find_exact(call.principal.tenant_id, name):
         call.require("CreatePolicyVersion", PolicyArn=_arn(call, name))
     else:
         call.require("CreatePolicy", PolicyName=name)
@@ -43,11 +44,11 @@ def remove_policy(call: AdminCall) -> None:
 
 def policy_info(call: AdminCall) -> Any:
     name = call.parameter("name")
-    call.require(PolicyArn=_arn(call, name))
-    document = json.loads(minio_policies.text_of(call.tenant, name))
+    row = POLICIES.find_exact(call.principal.tenant_id, name)
+    call.require(PolicyArn=_arn_of(call, name, row))
+    document = json.loads(minio_policies.text_of_row(name, row))
     if call.parameter("v") != "2":
         return document
-    row = call.tenant.iam_policies.filter(name=name).first()
     dates = {} if row is None else {"CreateDate": row.created_at, "UpdateDate": row.updated_at}
     return {"PolicyName": name, "Policy": document, **dates}
 
@@ -155,7 +156,10 @@ def _change_result(call: AdminCall, field: str, names: list[str]) -> dict[str, A
 
 def _arn(call: AdminCall, name: str) -> str:
     """Return the ARN that the policy has, or would have."""
+    return _arn_of(call, name, POLICIES.find_exact(call.principal.tenant_id, name))
+
+
+def _arn_of(call: AdminCall, name: str, row: IamPolicy | None) -> str:
     if name in minio_policies.AWS_NAMES:
         return call.iam.arn("policy", IamPolicy(name=minio_policies.AWS_NAMES[name]))
-    row = call.tenant.iam_policies.filter(name=name).first()
-    return call.iam.arn("policy", row or IamPolicy(tenant=call.tenant, name=name))
+    return call.iam.arn("policy", row or IamPolicy(tenant_id=call.principal.tenant_id, name=name))

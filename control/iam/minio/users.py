@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from django.db.models import F, QuerySet
 
+from control.compiled_query import CompiledQuery
 from control.iam.minio.call import AdminCall, parse_status, without_empty
-from control.iam.minio.policies import attached_names
-from control.models import App, BucketAccess, Credential
+from control.models import AdminUser, App, BucketAccess, Credential, IamGroup, IamPolicy
 from control.services.accounts import apps, credentials
-from control.services.iam import users
+from control.services.iam import minio_policies, users
 from dataplane.access.key_rules import validate_secret_key, validate_user_name
+from dataplane.access.policy.principals import ROOT_APP
 from dataplane.contracts.identity import PrincipalKind
 from dataplane.contracts.minio_admin import MinioAdminError
 from dataplane.errors import AlreadyExists, InvalidArgument
@@ -21,7 +23,7 @@ def add_user(call: AdminCall) -> None:
     """Create a user, or set the secret and status of an existing one."""
     name, secret = call.parameter("accessKey"), call.fields.text("secretKey")
     enabled = parse_status(call.fields.text("status") or "disabled")
-    key = _user_keys(call).filter(access_key=name).first()
+    key = _user_key.first(call.principal.tenant_id, name)
     if key is None:
         call.require("CreateUser", "CreateAccessKey", UserName=name)
     else:
@@ -47,9 +49,11 @@ def _create(call: AdminCall, name: str, secret: str) -> Credential:
 def user_info(call: AdminCall) -> dict[str, Any]:
     name = call.parameter("accessKey")
     call.require(UserName=name, own=name == call.principal.access_key)
-    app, key = call.user(name), _user_keys(call).filter(access_key=name).first()
-    result = _describe(app) | call.revision_fields(app.pk, key)
+    app = call.user(name)
+    result = _describe(app, _policies_of(app.pk), _groups_of(app.pk))
     if call.request.is_anvil_client:
+        key = _user_key.first(app.tenant_id, name)
+        result |= call.revision_fields(app.pk, key)
         result["anvilHasOtherAccess"] = (
             app.boundary is not None
             or app.grants.exists()
@@ -63,9 +67,10 @@ def user_info(call: AdminCall) -> dict[str, Any]:
 def list_users(call: AdminCall) -> dict[str, Any]:
     call.require()
     rows = call.iam.users.prefetch_related("policies", "iam_groups")
-    keys = {key.app_id: key for key in _user_keys(call)}
+    keys = {key.app_id: key for key in _user_keys(call.principal.tenant_id)} if call.request.is_anvil_client else {}
     return {
-        app.name: _describe(app) | call.revision_fields(app.pk, keys.get(app.pk))
+        app.name: _describe(app, app.policies.all(), app.iam_groups.all())
+        | call.revision_fields(app.pk, keys.get(app.pk))
         for app in rows.iterator(chunk_size=200)
     }
 
@@ -89,9 +94,30 @@ def _set_enabled(call: AdminCall, app: App, *, enabled: bool) -> None:
             credentials.set_enabled(key, enabled=True, origin=call.origin)
 
 
-def _user_keys(call: AdminCall) -> QuerySet[Credential]:
+def _user_keys(tenant_id: int) -> QuerySet[Credential]:
     """Return the access keys that have the name of their user."""
-    return Credential.objects.filter(app__in=call.iam.users, access_key=F("app__name"), service_account=False)
+    keys = Credential.objects.filter(app__tenant_id=tenant_id, access_key=F("app__name"), service_account=False)
+    return keys.exclude(access_key=ROOT_APP).order_by()
+
+
+@CompiledQuery
+def _user_key(tenant_id: int, name: str) -> QuerySet[Credential]:
+    return _user_keys(tenant_id).filter(access_key=name)
+
+
+@CompiledQuery
+def _policies_of(app_id: int) -> QuerySet[IamPolicy]:
+    return IamPolicy.objects.filter(apps=app_id).order_by()
+
+
+@CompiledQuery
+def _groups_of(app_id: int) -> QuerySet[IamGroup]:
+    return IamGroup.objects.filter(apps=app_id).order_by("name")
+
+
+@CompiledQuery
+def _members_with(app_id: int) -> QuerySet[AdminUser, int]:
+    return AdminUser.objects.filter(app_id=app_id, credential=None).values_list("pk", flat=True)[:1]
 
 
 def _other_user(call: AdminCall) -> App:
@@ -104,14 +130,14 @@ def _other_user(call: AdminCall) -> App:
 
 
 def _reject_member(app: App) -> None:
-    if app.console_users.filter(credential=None).exists():
+    if _members_with(app.pk):
         raise InvalidArgument("user", app.name, "it belongs to a console account. Change that account in the console.")
 
 
-def _describe(app: App) -> dict[str, Any]:
+def _describe(app: App, policies: Iterable[IamPolicy], groups: Iterable[IamGroup]) -> dict[str, Any]:
     return without_empty(
-        policyName=",".join(attached_names(app)),
+        policyName=",".join(sorted(map(minio_policies.name_of, policies))),
         status="enabled" if app.enabled else "disabled",
-        memberOf=[group.name for group in app.iam_groups.all()],
+        memberOf=[group.name for group in groups],
         updatedAt=app.created_at,
     )

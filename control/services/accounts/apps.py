@@ -5,6 +5,7 @@ from __future__ import annotations
 from django.db import IntegrityError, transaction
 from django.db.models import Q, QuerySet
 
+from control.compiled_query import CompiledQuery
 from control.global_copy.link import LINK
 from control.models import AdminUser, App, AuditEntry, DisabledBy, Role, Tenant
 from control.naming import validate_name
@@ -115,10 +116,20 @@ def members_deleted_with(app: App) -> QuerySet[AdminUser]:
     return app.console_users.filter(role=Role.MEMBER).exclude(~Q(issuer=""), credential=None, is_active=False)
 
 
+@CompiledQuery
+def _lock_owners(app_id: int) -> QuerySet[AdminUser]:
+    return AdminUser.objects.filter(app_id=app_id, credential=None).select_for_update(no_key=True)
+
+
+@CompiledQuery
+def _lock_app(app_id: int) -> QuerySet[App]:
+    return App.objects.select_for_update(of=("self",)).select_related("tenant").filter(pk=app_id).order_by()
+
+
 def _locked(app: App) -> App:
     """Lock the person who owns the app, if any, and then the app. `admin_users` takes these locks in the same order."""
-    list(app.console_users.filter(credential=None).select_for_update(no_key=True))
-    row = App.objects.select_for_update(of=("self",)).select_related("tenant").filter(pk=app.pk).first()
+    _lock_owners(app.pk)
+    row = _lock_app.first(app.pk)
     if row is None:
         raise NoSuchResource("app", app.name)
     return row

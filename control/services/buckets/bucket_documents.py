@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from django.db import connection, transaction
+from django.db.models import QuerySet
 
+from control.compiled_query import CompiledQuery
 from control.models import Bucket, BucketDocument
 from control.services import audit
-from control.services.buckets import bucket_phases, bucket_rows, public_access
+from control.services.buckets import bucket_phases, public_access
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
@@ -17,9 +19,7 @@ from dataplane.errors import TooManyDocuments
 MAX_PER_KIND = 1000
 """The maximum number of documents of one kind per bucket, matching S3's limit for inventories and metrics."""
 
-_WHERE = "WHERE bucket_id = %(bucket_id)s AND kind = %(kind)s AND name = %(name)s"
-_READ = f"SELECT text FROM control_bucketdocument {_WHERE}"  # noqa: S608
-_DELETE = f"DELETE FROM control_bucketdocument {_WHERE}"  # noqa: S608
+_DELETE = "DELETE FROM control_bucketdocument WHERE bucket_id = %(bucket_id)s AND kind = %(kind)s AND name = %(name)s"
 _STORE = """
     INSERT INTO control_bucketdocument (bucket_id, kind, name, text)
     VALUES (%(bucket_id)s, %(kind)s, %(name)s, %(text)s)
@@ -50,7 +50,7 @@ def change(
         text = new_text(before)
         if text == before:
             return row
-        if before is None and BucketDocument.objects.filter(bucket=row, kind=kind).count() >= MAX_PER_KIND:
+        if name and before is None and BucketDocument.objects.filter(bucket=row, kind=kind).count() >= MAX_PER_KIND:
             raise TooManyDocuments(kind, MAX_PER_KIND)
         with connection.cursor() as cursor:
             parameters = {"bucket_id": row.pk, "kind": kind.value, "name": name, "text": text}
@@ -70,8 +70,13 @@ def change(
 
 
 def get(bucket_id: int, kind: DocumentKind, name: str = "") -> str | None:
-    rows = bucket_rows.last_result(_READ, {"bucket_id": bucket_id, "kind": kind.value, "name": name})
-    return rows[0][0] if rows else None
+    return _text.first(bucket_id, kind.value, name)
+
+
+@CompiledQuery
+def _text(bucket_id: int, kind: str, name: str) -> QuerySet[BucketDocument, str]:
+    rows = BucketDocument.objects.filter(bucket_id=bucket_id, kind=kind, name=name)
+    return rows.order_by().values_list("text", flat=True)
 
 
 def page(bucket_id: int, kind: DocumentKind, after: str, limit: int) -> list[tuple[str, str]]:

@@ -16,12 +16,24 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from datetime import timedelta
+from uuid import UUID
 
 from django.db import transaction
+from django.db.models import QuerySet
 from django.db.models.functions import Now
 
+from control.compiled_query import CompiledQuery
 from control.deployment import RegionalServices
-from control.models import Bucket, BucketPhase, BucketStandby, OutboxEntry, OutboxKind, PurgePhase, TenantPurge
+from control.models import (
+    Bucket,
+    BucketAccess,
+    BucketPhase,
+    BucketStandby,
+    OutboxEntry,
+    OutboxKind,
+    PurgePhase,
+    TenantPurge,
+)
 from control.services import audit
 from control.services.buckets import bucket_rows, creation_rows
 from control.services.invalidations import InvalidationKind, notify_nodes, publish_invalidation
@@ -113,7 +125,7 @@ def begin_delete(bucket: Bucket, *, origin: AuditOrigin) -> OutboxEntry:
         row = bucket_rows.lock(bucket.pk)
         if row is None:
             raise NoSuchBucket(bucket.name)
-        if BucketStandby.objects.filter(bucket=row).exists():  # It may have versions that the bucket lacks.
+        if _standbys(row.pk):  # It may have versions that the bucket lacks.
             raise HasStandby("it cannot be deleted")
         if row.state != BucketPhase.DELETING:
             row.state = BucketPhase.DELETING
@@ -149,7 +161,7 @@ def forget(row: Bucket, *, origin: AuditOrigin) -> None:
     """Delete a bucket's global row, which the caller's transaction has locked, and release its name."""
     _record(origin, "bucket.delete", row, before=audit.snapshot(row, *AUDITED))
     publish_invalidation(InvalidationKind.BUCKET, row.name)
-    if row.access_entries.exists():  # Cached principals hold these entries as grants on the bucket's name.
+    if _first_access_entry(row.pk):  # Cached principals hold these entries as grants on the bucket's name.
         publish_invalidation(InvalidationKind.TENANT, row.tenant_id)
     reuse.release_bucket(row, origin=origin)
     bucket_rows.delete(row.pk)
@@ -168,6 +180,16 @@ def lock_bucket(bucket: Bucket) -> Bucket:
     if row is None or row.state == BucketPhase.CREATING:
         raise NoSuchBucket(bucket.name)
     return row
+
+
+@CompiledQuery
+def _standbys(bucket_id: int) -> QuerySet[BucketStandby, UUID]:
+    return BucketStandby.objects.filter(bucket_id=bucket_id).order_by().values_list("pk", flat=True)
+
+
+@CompiledQuery
+def _first_access_entry(bucket_id: int) -> QuerySet[BucketAccess, int]:
+    return BucketAccess.objects.filter(bucket_id=bucket_id).order_by().values_list("pk", flat=True)[:1]
 
 
 def _add_outbox_entry(kind: OutboxKind, bucket: Bucket, origin: AuditOrigin) -> OutboxEntry:

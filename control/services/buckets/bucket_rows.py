@@ -31,7 +31,7 @@ DEPENDENTS: Final = (BucketStandby, BucketDocument, OutboxEntry, BucketAccess)
 _DELETE: Final = "; ".join(
     [
         *(f"DELETE FROM {model._meta.db_table} WHERE bucket_id = %(id)s" for model in DEPENDENTS),
-        "DELETE FROM control_bucket WHERE id = %(id)s RETURNING id",
+        "DELETE FROM control_bucket WHERE id = %(id)s",
     ]
 )
 
@@ -53,7 +53,8 @@ def lock(bucket_id: int) -> Bucket | None:
 
 
 def delete(bucket_id: int) -> None:
-    last_result(_DELETE, {"id": bucket_id})
+    with connection.cursor() as cursor:
+        cursor.execute(_DELETE, {"id": bucket_id})
 
 
 def first_bucket(statements: str, parameters: Mapping[str, Any]) -> Bucket | None:

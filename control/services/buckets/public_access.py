@@ -10,6 +10,7 @@ from typing import Final
 from django.db import DatabaseError, InterfaceError, transaction
 from django.db.models import Exists, F, OuterRef, Prefetch, Q, QuerySet, Subquery
 
+from control.compiled_query import CompiledQuery
 from control.deployment import get_deployment_or_none
 from control.models import Bucket, BucketDocument, Region
 from dataplane.access.acl import Ownership, read_acl
@@ -90,13 +91,18 @@ def sources_of(bucket: Bucket) -> tuple[PublicSource, ...]:
     return public_settings(bucket, public_objects=getattr(bucket, _HAS_PUBLIC_OBJECTS))
 
 
+@CompiledQuery
+def _access_documents(bucket_id: int) -> QuerySet[BucketDocument]:
+    return BucketDocument.objects.filter(bucket_id=bucket_id, kind__in=_KINDS).order_by()
+
+
 def public_settings(
     bucket: Bucket, *, policy: str | None = None, public_objects: bool = False
 ) -> tuple[PublicSource, ...]:
     """Return the settings that make the bucket public. Pass `policy` to preview a change."""
     rows = getattr(bucket, _PREFETCHED, None)
     if rows is None:
-        rows = bucket.documents.filter(kind__in=_KINDS).order_by()
+        rows = _access_documents(bucket.pk)
     documents = {row.kind: row.text for row in rows}
     if policy is not None:
         documents[DocumentKind.POLICY] = policy

@@ -14,6 +14,7 @@ from django.core.exceptions import ObjectDoesNotExist
 from django.db import models, transaction
 from django.db.models import QuerySet
 
+from control.compiled_query import CompiledQuery
 from control.models import App, IamGroup, IamRole, Tenant
 from control.services import audit
 from control.services.invalidations import InvalidationKind, publish_invalidation
@@ -30,9 +31,26 @@ MAX_PATH = 512
 MAX_TAGS = 50
 
 
+@CompiledQuery
+def _tenant(tenant_id: int) -> QuerySet[Tenant]:
+    return Tenant.objects.filter(pk=tenant_id).order_by()
+
+
+@CompiledQuery
+def _locked_tenant(tenant_id: int) -> QuerySet[Tenant]:
+    return Tenant.objects.select_for_update(no_key=True).filter(pk=tenant_id).order_by()
+
+
+def get_tenant(tenant_id: int) -> Tenant:
+    return _existing(_tenant.first(tenant_id), tenant_id)
+
+
 def lock_tenant(tenant_id: int) -> Tenant:
     """Lock and return the tenant, so that others cannot create or rename its IAM entities during the transaction."""
-    tenant = Tenant.objects.select_for_update(no_key=True).filter(pk=tenant_id).first()
+    return _existing(_locked_tenant.first(tenant_id), tenant_id)
+
+
+def _existing(tenant: Tenant | None, tenant_id: int) -> Tenant:
     if tenant is None:
         raise NoSuchResource("tenant", str(tenant_id))
     return tenant
@@ -45,14 +63,6 @@ def lock_and_reload(row: PolicyOwner, *fields: str) -> None:
         row.refresh_from_db(fields=fields)
     except ObjectDoesNotExist:
         raise NoSuchResource(str(row._meta.verbose_name), row.name) from None
-
-
-def get_by_name[Row: models.Model](rows: QuerySet[Row], kind: str, name: str) -> Row:
-    """Return the row with the given name, falling back to a case-insensitive match. Raises `NoSuchResource`."""
-    found = rows.filter(name=name).first() or rows.filter(name__iexact=name).first()
-    if found is None:
-        raise NoSuchResource(kind, name)
-    return found
 
 
 def check_name_available[Row: models.Model](rows: QuerySet[Row], kind: str, name: str) -> None:

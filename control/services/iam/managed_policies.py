@@ -6,13 +6,15 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from django.db import transaction
-from django.db.models import Count
+from django.db.models import Count, Exists, Q, QuerySet
 from django.db.models.functions import Now
 
+from control.compiled_query import CompiledQuery
 from control.models import App, IamGroup, IamPolicy, IamPolicyVersion, IamRole, Tenant
 from control.services.iam import entities
 from control.services.iam.aws_policies import AWS_POLICIES
 from control.services.iam.identity_policies import check_length
+from control.services.iam.named_entities import POLICIES
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from dataplane.access.policy.identity import parse_identity_policy
@@ -51,10 +53,21 @@ def text_of(policy: IamPolicy, number: int | None = None) -> str:
     return version(policy, policy.default_version if number is None else number).text
 
 
+@CompiledQuery
+def version_numbers(policy_id: int) -> QuerySet[IamPolicyVersion, int]:
+    return IamPolicyVersion.objects.filter(policy_id=policy_id).order_by("number").values_list("number", flat=True)
+
+
+@CompiledQuery
+def _version(policy_id: int, number: int) -> QuerySet[IamPolicyVersion]:
+    return IamPolicyVersion.objects.filter(policy_id=policy_id, number=number).order_by()
+
+
 def version(policy: IamPolicy, number: int) -> IamPolicyVersion:
-    found = policy.versions.filter(number=number).first()
+    found = _version.first(policy.pk, number)
     if found is None:
         raise NoSuchResource(f"version of the policy {policy.name}", f"v{number}")
+    found.policy = policy
     return found
 
 
@@ -103,7 +116,7 @@ def put_translated(tenant_id: int, name: str, text: str, minio_text: str, *, ori
     entities.check_name(name, "policy name", MAX_NAME)
     with transaction.atomic():
         policies = entities.lock_tenant(tenant_id).iam_policies
-        row = policies.filter(name=name).first()
+        row = POLICIES.find_exact(tenant_id, name)
         if row is None:
             entities.check_quota(policies.all(), "managed policies", MAX_POLICIES)
             row = policies.create(name=name)
@@ -154,12 +167,21 @@ def delete(policy: IamPolicy, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         row = _locked(policy)
         assert row.tenant_id is not None, "an AWS managed policy cannot be locked"
-        users = (count_attachments([row], row.tenant_id) + count_boundaries([row], row.tenant_id)).total()
-        if users or row.versions.count() > 1:
-            versions = row.versions.count() - 1
+        versions = len(version_numbers(row.pk)) - 1
+        if versions or _used_policy(row.pk):
+            users = (count_attachments([row], row.tenant_id) + count_boundaries([row], row.tenant_id)).total()
             raise InUse("policy", row.name, f"{users} users, groups and roles, and {versions} other versions")
         entities.record(origin, "iam_policy.delete", row, before={"text": text_of(row)})
         row.delete()
+
+
+@CompiledQuery
+def _used_policy(policy_id: int) -> QuerySet[IamPolicy, int]:
+    """Select the policy if it is attached or is a permissions boundary."""
+    attached = [Exists(kind.objects.filter(policies=policy_id)) for kind in (App, IamGroup, IamRole)]
+    bounding = [Exists(kind.objects.filter(boundary_id=policy_id)) for kind in (App, IamRole)]
+    used = Q(*attached, *bounding, _connector=Q.OR)
+    return IamPolicy.objects.filter(used, pk=policy_id).order_by().values_list("pk", flat=True)
 
 
 def count_attachments(policies: Sequence[IamPolicy], tenant_id: int) -> Counter[int]:
@@ -187,6 +209,11 @@ def _check(text: str) -> None:
     check_length(text, "The length of a policy", MAX_CHARACTERS)
 
 
+@CompiledQuery
+def _policy(policy_id: int) -> QuerySet[IamPolicy]:
+    return IamPolicy.objects.select_related("tenant").filter(pk=policy_id).order_by()
+
+
 def _locked(policy: IamPolicy) -> IamPolicy:
     """Lock the policy's tenant and reload the policy.
 
@@ -194,7 +221,7 @@ def _locked(policy: IamPolicy) -> IamPolicy:
     """
     if policy.tenant_id is not None:
         entities.lock_tenant(policy.tenant_id)
-        row = IamPolicy.objects.select_related("tenant").filter(pk=policy.pk).first()
+        row = _policy.first(policy.pk)
         if row is not None:
             return row
     raise NoSuchResource("policy of your own", policy.name)

@@ -15,6 +15,7 @@ from django.db.models import F
 from control.models import IamPolicy, IamPolicyVersion, Tenant
 from control.services.iam import entities, managed_policies
 from control.services.iam.aws_policies import AWS_POLICIES
+from control.services.iam.named_entities import POLICIES
 from control.services.origin import AuditOrigin
 from dataplane.access.minio_admin import BUILT_IN_POLICIES, effective_policy
 from dataplane.access.policy.minio import POLICY_VERSION
@@ -43,12 +44,12 @@ def get_attachable(tenant: Tenant, name: str, *, origin: AuditOrigin) -> IamPoli
     """Return the row of a policy, creating that of a built-in policy. Raises `NoSuchResource`."""
     if name in AWS_NAMES:
         return managed_policies.get_aws_policy(AWS_NAMES[name])
-    if (found := tenant.iam_policies.filter(name=name).first()) is not None:
+    if (found := POLICIES.find_exact(tenant.pk, name)) is not None:
         return found
     with transaction.atomic():
         # Without the lock, the built-in text could replace a policy of this name that is being created.
         found = entities.lock_tenant(tenant.pk).iam_policies.filter(name=name).first()
-        return found or put(tenant, name, text_of(tenant, name), origin=origin)
+        return found or put(tenant, name, text_of_row(name, None), origin=origin)
 
 
 def get_by_label(tenant: Tenant, label: str, *, origin: AuditOrigin) -> IamPolicy:
@@ -60,7 +61,12 @@ def get_by_label(tenant: Tenant, label: str, *, origin: AuditOrigin) -> IamPolic
 
 def text_of(tenant: Tenant, name: str) -> str:
     """Return a policy as it was written. Raises `NoSuchResource`."""
-    if (row := tenant.iam_policies.filter(name=name).first()) is not None:
+    return text_of_row(name, POLICIES.find_exact(tenant.pk, name))
+
+
+def text_of_row(name: str, row: IamPolicy | None) -> str:
+    """Like `text_of`, for a caller that has looked for the tenant's policy of that name."""
+    if row is not None:
         version = managed_policies.version(row, row.default_version)
         return version.minio_text or version.text
     if name in AWS_NAMES:
@@ -84,7 +90,8 @@ def delete(tenant: Tenant, name: str, *, origin: AuditOrigin) -> None:
         raise InvalidArgument("policy name", name, "a built-in policy cannot be removed.")
     with transaction.atomic():
         entities.lock_tenant(tenant.pk)
-        for row in tenant.iam_policies.filter(name=name):
-            for version in row.versions.exclude(number=row.default_version):
-                managed_policies.delete_version(row, version.number, origin=origin)
+        if (row := POLICIES.find_exact(tenant.pk, name)) is not None:
+            for number in managed_policies.version_numbers(row.pk):
+                if number != row.default_version:
+                    managed_policies.delete_version(row, number, origin=origin)
             managed_policies.delete(row, origin=origin)

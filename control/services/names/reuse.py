@@ -19,8 +19,9 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
+from control.compiled_query import CompiledQuery
 from control.deployment import get_deployment_or_none
-from control.models import Bucket, DeletedName, Relation
+from control.models import Bucket, BucketDocument, DeletedName, Relation
 from control.naming import DEFAULT_TENANT
 from control.services.names import stored_policies
 from control.services.origin import AuditOrigin
@@ -46,9 +47,15 @@ def release(name: HeldName, *, origin: AuditOrigin) -> None:
         _rows(name).delete()
 
 
+@CompiledQuery
+def _logging_rules(bucket_id: int) -> QuerySet[BucketDocument, int]:
+    rules = BucketDocument.objects.filter(bucket_id=bucket_id, kind=DocumentKind.LOGGING)
+    return rules.order_by().values_list("pk", flat=True)
+
+
 def release_bucket(bucket: Bucket, *, origin: AuditOrigin) -> None:
     """Release the name of a bucket that is about to be deleted. Policies can favor it only as a source of logs."""
-    if bucket.documents.filter(kind=DocumentKind.LOGGING).exists():
+    if _logging_rules(bucket.pk):
         stored_policies.remove_access(_bucket_name(bucket), origin)
 
 

@@ -24,8 +24,8 @@ from control.api.v1.iam.owners import (
     validate_body,
 )
 from control.models import App, IamGroup
-from control.services.iam import entities, groups, users
-from dataplane.access.policy.principals import ROOT_APP
+from control.services.iam import groups, users
+from control.services.iam.named_entities import USERS
 
 
 class IamGroupSerializer(OwnerSerializer):
@@ -88,4 +88,4 @@ class IamGroupViewSet(OwnerViewSet):
 def _user_of(group: IamGroup, request: Request) -> App:
     """Return the user that the request names in the group's tenant. Raises `NoSuchResource` if there is none."""
     name = validate_body(MemberSerializer, request)["user"]
-    return entities.get_by_name(group.tenant.apps.exclude(name=ROOT_APP), "user", name)
+    return USERS.get(group.tenant_id, name)

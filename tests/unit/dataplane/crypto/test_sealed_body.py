@@ -8,7 +8,7 @@ import pytest
 from minio.crypto import decrypt, encrypt
 from urllib3 import HTTPResponse
 
-from dataplane.crypto.sealed_body import CHUNK_BYTES, SealAlgorithm, SealedBodyError, open_body, seal_body
+from dataplane.crypto.sealed_body import CHUNK_BYTES, BodySealer, SealAlgorithm, SealedBodyError, open_body, seal_body
 
 TWO_CHUNKS = b"a" * CHUNK_BYTES + b"b" * CHUNK_BYTES
 
@@ -27,3 +27,12 @@ def test_a_modified_body_or_another_secret_is_rejected() -> None:
             open_body("secret", body)
     with pytest.raises(SealedBodyError):
         open_body("another", sealed)
+
+
+def test_a_sealer_keeps_secrets_apart_and_renews_its_keys() -> None:
+    sealer, secrets = BodySealer(), ("one secret", "another")
+    bodies = [sealer.seal(secret, b"text", SealAlgorithm.PBKDF2_AES_GCM) for _ in range(300) for secret in secrets]
+    assert len({body[:32] for body in bodies}) == 4, "each secret has had two salts"
+    assert len({body[33:41] for body in bodies}) == 600, "each body has its own nonce"
+    for body, secret in zip(bodies[:2] + bodies[-2:], secrets * 2, strict=True):
+        assert open_body(secret, body) == b"text"
