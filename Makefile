@@ -128,7 +128,7 @@ cluster: $(SERVE_STAMP) ## Start three nodes with one database on this machine, 
 check: $(DEV_STAMP) ## Style, types, import rules, migrations, system checks, the manual, tidy tests
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
-	$(BIN)/mypy $(PACKAGES) client/anvil docs/generator benchmarks/bench deploy/release
+	$(BIN)/mypy $(PACKAGES) client/anvil docs/generator benchmarks/bench benchmarks/sweep deploy/release
 	$(BIN)/lint-imports --no-cache
 	cd client && ../$(BIN)/lint-imports --no-cache
 	$(BIN)/python -W ignore::RuntimeWarning manage.py makemigrations --check --dry-run

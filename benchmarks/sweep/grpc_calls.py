@@ -36,7 +36,7 @@ class GrpcCall:
     messages: Sequence[bytes]
     token: str
     text: str = ""
-    """What the answer must contain, in the text format of Protocol Buffers."""
+    """The text that the answer must contain, in the text format of Protocol Buffers."""
     verify: Callable[[list[Any]], None] | None = None
     """A further check of the answer's messages."""
     endless: bool = False

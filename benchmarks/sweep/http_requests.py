@@ -34,7 +34,7 @@ class HttpRequest:
     body: bytes = b""
     status: int = 200
     text: str = ""
-    """What the answer's body or a header must contain. Headers have the form `lowercase-name: value`."""
+    """The text that the body or a header must contain. Headers have the form `lowercase-name: value`."""
     content: bytes | None = None
     """The exact body of the answer."""
     verify: Callable[[bytes], None] | None = None
