@@ -9,8 +9,10 @@ from datetime import UTC, datetime
 from typing import Any, Final
 from urllib.parse import quote, urlsplit
 
+from django.db.models import QuerySet
 from django.utils.functional import cached_property
 
+from control.compiled_query import CompiledQuery
 from control.deployment import get_deployment
 from control.models import Node, NodeState, Store
 from control.services.repair import repair_totals
@@ -127,15 +129,26 @@ def read_cluster() -> ClusterView:
     if members is not None:
         present = {member.node_id for member in members.members if member.is_present}
         offline = frozenset(node.node_id for node in nodes) - present
-    rows = Store.objects.select_related("node").filter(node__in=nodes).exclude(state=StoreState.REMOVED)
-    stores = list(rows.order_by("number"))
+    known = {node.pk for node in nodes}  # A node may have joined since they were read.
+    stores = [store for store in _stores(region) if store.node_id in known]
     lost = {store.number: loss.reason for store in stores if (loss := loss_of(store, offline))}
     rebuilding = rebuilding_stores(region) & {store.number for store in stores if store.number not in lost}
     return ClusterView(nodes, server_names(nodes), offline, stores, lost, rebuilding, striping.describe(region, None))
 
 
 def region_nodes() -> list[Node]:
-    return list(Node.objects.filter(region__name=get_deployment().regional.region).exclude(state=NodeState.REMOVED))
+    return _nodes(get_deployment().regional.region)
+
+
+@CompiledQuery
+def _nodes(region: str) -> QuerySet[Node]:
+    return Node.objects.filter(region__name=region).exclude(state=NodeState.REMOVED)
+
+
+@CompiledQuery
+def _stores(region: str) -> QuerySet[Store]:
+    rows = Store.objects.select_related("node").filter(node__region__name=region)
+    return rows.exclude(state=StoreState.REMOVED).order_by("number")
 
 
 def server_names(nodes: Sequence[Node]) -> dict[str, str]:

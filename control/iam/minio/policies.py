@@ -56,7 +56,7 @@ def policy_info(call: AdminCall) -> Any:
 def list_policies(call: AdminCall) -> dict[str, Any]:
     call.require("ListPolicies")
     documents = {}
-    for name, path, text in minio_policies.all_texts(call.tenant):
+    for name, path, text in minio_policies.all_texts(call.principal.tenant_id):
         call.require("GetPolicyVersion", PolicyArn=f"arn:aws:iam::{call.iam.account}:policy{path}{name}")
         documents[name] = json.loads(text)
     return documents

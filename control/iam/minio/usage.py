@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
+from django.db.models import QuerySet
+
+from control.compiled_query import CompiledQuery
 from control.deployment import get_deployment
 from control.iam.minio.call import AdminCall
 from control.iam.minio.cluster import read_cluster
-from control.models import Bucket, BucketPhase
+from control.models import Bucket, BucketPhase, Webhook
 from control.services.buckets import buckets
 from dataplane.errors import InvalidArgument, NoSuchBucket
 from dataplane.metadata.models import BucketUsageRow
@@ -32,10 +35,7 @@ def get_bucket_quota(call: AdminCall) -> dict[str, Any]:
 def data_usage_info(call: AdminCall) -> dict[str, Any]:
     """Return the usage of the tenant's buckets in this region. Every version counts as an object."""
     call.require()
-    local = Bucket.objects.filter(
-        tenant=call.tenant, state=BucketPhase.READY, region__name=get_deployment().regional.region
-    )
-    names = dict(local.values_list("pk", "name"))
+    names = dict(_bucket_names(call.principal.tenant_id, get_deployment().regional.region))
     rows = BucketUsageRow.objects.in_bulk(list(names))
     usage = {name: rows.get(pk) or BucketUsageRow(versions=0, bytes=0) for pk, name in names.items()}
     versions = sum(row.versions for row in usage.values())
@@ -59,7 +59,7 @@ def server_info(call: AdminCall) -> dict[str, Any]:
     info = {
         "mode": "online",
         "region": get_deployment().regional.region,
-        "sqsARN": sorted(webhook.minio_arn for webhook in call.tenant.webhooks.filter(enabled=True)),
+        "sqsARN": sorted(webhook.minio_arn for webhook in _enabled_webhooks(call.principal.tenant_id)),
         "buckets": {"count": usage["bucketsCount"]},
         "objects": {"count": usage["objectsCount"]},
         "versions": {"count": usage["versionsCount"]},
@@ -70,10 +70,21 @@ def server_info(call: AdminCall) -> dict[str, Any]:
     return info | cluster.info() if call.may_see_cluster else info
 
 
+@CompiledQuery
+def _bucket_names(tenant_id: int, region: str) -> QuerySet[Bucket, tuple[int, str]]:
+    rows = Bucket.objects.filter(tenant_id=tenant_id, state=BucketPhase.READY, region__name=region)
+    return rows.values_list("pk", "name")
+
+
+@CompiledQuery
+def _enabled_webhooks(tenant_id: int) -> QuerySet[Webhook]:
+    return Webhook.objects.select_related("tenant").filter(tenant_id=tenant_id, enabled=True).order_by()
+
+
 def _authorized_bucket(call: AdminCall) -> Bucket:
     call.require()
     name = call.parameter("bucket")
-    bucket = Bucket.objects.filter(tenant=call.tenant, name=name, state=BucketPhase.READY).first()
+    bucket = Bucket.objects.filter(tenant_id=call.principal.tenant_id, name=name, state=BucketPhase.READY).first()
     if bucket is None:
         raise NoSuchBucket(name)
     return bucket

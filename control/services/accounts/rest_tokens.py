@@ -18,6 +18,7 @@ from django.db.models.functions import Coalesce, Concat
 from django.utils import timezone
 from rest_framework.authtoken.models import Token as PlainToken
 
+from control.compiled_query import CompiledQuery
 from control.models import AdminUser, Node, NodeState, RestToken, Role, TokenScope
 from control.naming import validate_name
 from control.services import audit
@@ -123,9 +124,14 @@ def create(
     return IssuedToken(token, secret)
 
 
+@CompiledQuery
+def _with_digest(digest: str) -> QuerySet[RestToken]:
+    return _valid().filter(digest=digest)
+
+
 def authenticate(secret: str) -> RestToken:
     """Return the token with this secret, and note its use. Raises `InvalidToken`."""
-    token = _valid().filter(digest=_digest(secret)).first()
+    token = _with_digest.first(_digest(secret))
     if token is None and secret.isalnum() and (plain := _plain().filter(key=secret).first()):
         token = _adopt(plain)
     if token is None or not token.user.can_sign_in:

@@ -10,8 +10,9 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from django.db import transaction
-from django.db.models import F
+from django.db.models import F, QuerySet
 
+from control.compiled_query import CompiledQuery
 from control.models import IamPolicy, IamPolicyVersion, Tenant
 from control.services.iam import entities, managed_policies
 from control.services.iam.aws_policies import AWS_POLICIES
@@ -76,12 +77,17 @@ def text_of_row(name: str, row: IamPolicy | None) -> str:
     return BUILT_IN_POLICIES[name]
 
 
-def all_texts(tenant: Tenant) -> Iterator[tuple[str, str, str]]:
+def all_texts(tenant_id: int) -> Iterator[tuple[str, str, str]]:
     """Yield the name, path and original text of the built-in policies, then of the tenant's, which override them."""
     yield from ((name, "/", text) for name, text in BUILT_IN_POLICIES.items())
-    versions = IamPolicyVersion.objects.filter(policy__tenant=tenant, number=F("policy__default_version"))
-    for version in versions.select_related("policy").iterator(chunk_size=100):
-        yield version.policy.name, version.policy.path, version.minio_text or version.text
+    for name, path, minio_text, text in _default_versions(tenant_id):
+        yield name, path, minio_text or text
+
+
+@CompiledQuery
+def _default_versions(tenant_id: int) -> QuerySet[IamPolicyVersion, tuple[str, str, str, str]]:
+    rows = IamPolicyVersion.objects.filter(policy__tenant_id=tenant_id, number=F("policy__default_version"))
+    return rows.order_by("policy__name").values_list("policy__name", "policy__path", "minio_text", "text")
 
 
 def delete(tenant: Tenant, name: str, *, origin: AuditOrigin) -> None:

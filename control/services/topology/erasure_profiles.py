@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from django.db.models import QuerySet
+
+from control.compiled_query import CompiledQuery
 from control.models import Bucket
 from control.services.topology.failure_tolerance import stripe_policy
 from dataplane.contracts.storage import ErasureProfile
@@ -40,5 +43,9 @@ def validate_profile(text: str, *, region: str) -> ErasureProfile:
 
 def bucket_profiles(region: str) -> dict[int, str]:
     """Return the explicit profiles of the region's buckets, by bucket ID."""
-    rows = Bucket.objects.filter(region__name=region).exclude(profile="")
-    return dict(rows.values_list("id", "profile"))
+    return dict(_own_profiles(region))
+
+
+@CompiledQuery
+def _own_profiles(region: str) -> QuerySet[Bucket, tuple[int, str]]:
+    return Bucket.objects.filter(region__name=region).exclude(profile="").values_list("id", "profile")

@@ -7,7 +7,9 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from django.db import transaction
+from django.db.models import QuerySet
 
+from control.compiled_query import CompiledQuery
 from control.deployment import get_deployment_or_none
 from control.models import Region, Store
 from control.services import audit
@@ -32,12 +34,17 @@ RECORD_FIELDS = (
 """The fields that `record_of` reads. Every node polls the stores, and whole rows are several times larger."""
 
 
+@CompiledQuery
+def _active_stores(region: str) -> QuerySet[Store]:
+    rows = Store.objects.select_related("region", "node__cell").filter(region__name=region, state=StoreState.ACTIVE)
+    return rows.only(*RECORD_FIELDS, "region__tolerated_nodes", "region__tolerated_drives").order_by("number")
+
+
 def stripe_policy(
     region: str, floor: ErasureProfile | None, class_drives: tuple[tuple[str, str], ...] = ()
 ) -> StripePolicy:
     """Return the policy for the region's active stores. The other arguments are options of the node."""
-    rows = Store.objects.select_related("region", "node__cell").filter(region__name=region, state=StoreState.ACTIVE)
-    stores = list(rows.only(*RECORD_FIELDS, "region__tolerated_nodes", "region__tolerated_drives").order_by("number"))
+    stores = _active_stores(region)
     configured = configured_tolerance(stores[0].region) if stores else None
     return StripePolicy(
         tuple(map(record_of, stores)),

@@ -6,6 +6,9 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from django.db.models import QuerySet
+
+from control.compiled_query import CompiledQuery
 from control.models import Store
 from control.services.topology.erasure_profiles import bucket_profiles
 from control.services.topology.failure_tolerance import current_policy
@@ -68,11 +71,15 @@ class Striping:
         )
 
 
+@CompiledQuery
+def _store_sizes(region: str) -> QuerySet[Store]:
+    return Store.objects.filter(region__name=region).only("number", "drive", "capacity_bytes").order_by("number")
+
+
 def describe(region: str, count: ShardCount | None) -> Striping:
     policy = current_policy(region)
-    stores = list(
-        Store.objects.filter(region__name=region, number__in=[each.number for each in policy.topology.stores])
-    )
+    numbers = {each.number for each in policy.topology.stores}
+    stores = [store for store in _store_sizes(region) if store.number in numbers]
     sharing = Counter(store.drive for store in stores if store.drive)
     capacities = {store.number: store.capacity_bytes // sharing.get(store.drive, 1) for store in stores}
     layouts = count.layouts if count is not None else ()
