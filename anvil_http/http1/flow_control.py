@@ -12,6 +12,10 @@ class Http1FlowControl:
         self.send_room = send_buffer.room
         self.limit_send_buffer = send_buffer.limit
         self.reads_ahead = True
+        self.is_endless = False
 
     def allow_read_ahead(self, is_allowed: bool) -> None:
         self.reads_ahead = is_allowed
+
+    def mark_endless(self) -> None:
+        self.is_endless = True

@@ -123,6 +123,8 @@ class Http1Protocol(HttpToolsProtocol):
         cycle = self.cycle
         if cycle is None or cycle.response_complete or (cycle.more_body and not self.pipeline):
             return False
+        if self._flow_control.is_endless:
+            return False
         self._head_since = None
         cycle.keep_alive = False
         cycle.disconnected = cycle.more_body
@@ -463,7 +465,7 @@ class Http1Protocol(HttpToolsProtocol):
 
     def on_response_complete(self) -> None:
         self.server_state.total_requests += 1
-        self._flow_control.reads_ahead = True
+        self._flow_control.reads_ahead, self._flow_control.is_endless = True, False
         self._received_at = self.loop.time()
         if self.transport.is_closing():
             return

@@ -224,6 +224,9 @@ class Http2Stream:
     def limit_send_buffer(self, socket_bytes: int) -> None:
         self._owner.write_scheduler.send_buffer.limit(socket_bytes)
 
+    def mark_endless(self) -> None:
+        """Do nothing, because a client leaves a stream by resetting it."""
+
     def allow_read_ahead(self, is_allowed: bool) -> None:
         """Set the size to which the receive window is replenished. What was already granted cannot be taken back."""
         limits = self._owner.limits

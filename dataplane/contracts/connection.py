@@ -27,6 +27,10 @@ class FlowControl(Protocol):
         """Set whether more of the request's body is read ahead than for a request that has not been admitted."""
         ...
 
+    def mark_endless(self) -> None:
+        """Declare that the response has no end, so that a client which closes its sending side has left."""
+        ...
+
 
 class ResponseAbandoned(Exception):
     """Raised by an application that leaves its response incomplete on purpose. The server logs no error."""

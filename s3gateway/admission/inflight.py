@@ -192,7 +192,9 @@ class InflightRequest:
         if self.traffic is not None:
             self.traffic.leave(self.requester.flow[1])
             self.traffic = None
-        self.notice_disconnect()  # Otherwise closed streams would count towards that limit until the next sweep.
+        if self.flow_control is not None:
+            self.flow_control.mark_endless()
+        self.notice_disconnect()  # Otherwise a closed stream would count towards that limit until its next message.
 
     def notice_disconnect(self) -> None:
         """Cancel the request as soon as its client leaves. This has no effect until the body has been read."""
