@@ -9,7 +9,7 @@ from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.database_urls import to_writable
 from anvil_durability.databases.db_router import GLOBAL_ALIAS
 from anvil_site.configuration.options import Options
-from anvil_site.node.connection_budget import worker_pools
+from anvil_site.node.connection_budget import limit_orm_pools, worker_pools
 from control.global_copy.link import LINK
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import DatabaseReader
@@ -23,9 +23,11 @@ async def open_global_reader(options: Options, standby: str | None) -> AsyncIter
     if not size or LINK.settings is not None:
         yield None
         return
+    limit_orm_pools(options, has_global_reader=True)
     url = to_writable(urls_by_alias(options)[GLOBAL_ALIAS])
     async with AsyncExitStack() as stack:
-        pool = MetadataPool(url, size=size, prepare=options.prepared_statements, is_measured=False)
+        # A lock timeout would be reported as a conflict about an object. The statement timeout applies instead.
+        pool = MetadataPool(url, size=size, prepare=options.prepared_statements, is_measured=False, lock_seconds=0)
         await pool.open(is_needed=False)
         stack.push_async_callback(pool.close)
         if fallback := StandbyReader(pool, standby) if standby else None:

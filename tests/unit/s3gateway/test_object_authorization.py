@@ -84,7 +84,7 @@ class Queries:
     """Returns the whole object as it is."""
 
     async def run(
-        self, _selection: object, size: int, read: Callable[[int, int], AsyncIterator[bytes]]
+        self, _selection: object, size: int, read: Callable[[int, int], AsyncIterator[bytes]], *, caller: object
     ) -> AsyncGenerator[tuple[FrameKind, bytes]]:
         async for piece in read(0, size):
             yield FrameKind.RECORDS, piece
