@@ -144,7 +144,9 @@ def inherit_node_options(command: str, environ: Mapping[str, str]) -> InheritedO
     return inherited
 
 
-def shares_node_options(environ: Mapping[str, str], own: Options, node: RunningNode, layout: StorageLayout) -> bool:
+def shares_node_options(
+    command: str, environ: Mapping[str, str], own: Options, node: RunningNode, layout: StorageLayout
+) -> bool:
     """Return whether a command that reads would work with the `own` options of this node, and warn about none.
 
     It inherits the options as it would by itself. Raises `InvalidOptions`, `StorageError`, `TlsFileError` or OSError.
@@ -163,6 +165,8 @@ def shares_node_options(environ: Mapping[str, str], own: Options, node: RunningN
     shared = SHARED_OPTIONS.keys() & recorded.values.keys()
     if given.region in recorded.former_regions:
         shared.remove("REGION")
+    if not _depends(command, "MIN_PROFILE"):  # A founder has started before the default of a cluster applied.
+        shared.remove("MIN_PROFILE")
     return (
         set(given.storage_paths) <= set(own.storage_paths)
         and all(_text(given, variable) == _text(own, variable) for variable in shared)

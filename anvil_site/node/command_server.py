@@ -143,7 +143,7 @@ class CommandServer:
             raise _Declined("The command sees other files.")
         apply_prefixed_variables(variables)
         layout = find_layout(self._options.storage_paths)
-        if not shares_node_options(variables, self._options, self._node, layout):
+        if not shares_node_options(request["arguments"][0], variables, self._options, self._node, layout):
             raise _Declined("The command has other options.")
 
 

@@ -88,7 +88,8 @@ def identify_files(variables: Mapping[str, str]) -> dict[str, str]:
     for name in _file_variables(variables):
         with contextlib.suppress(OSError):
             status = Path(variables[name]).stat()
-            found[name] = f"{status.st_dev} {status.st_ino}" if stat.S_ISREG(status.st_mode) else str(os.getpid())
+            is_pipe = stat.S_ISFIFO(status.st_mode)  # It can be read only once, so it must never match.
+            found[name] = str(os.getpid()) if is_pipe else f"{status.st_dev} {status.st_ino}"
     return found
 
 

@@ -99,7 +99,7 @@ def without_numbers(outcome: Outcome) -> tuple[int, list[bytes], bytes]:
 
 
 def test_the_output_is_that_of_the_command_by_itself(node: RunningNode) -> None:
-    variables = {"TZ": "Asia/Tokyo", "COLUMNS": "20", "ANVIL_LOG_LEVEL": "error"}
+    variables = {"TZ": "Asia/Tokyo", "COLUMNS": "20", "ANVIL_LOG_LEVEL": "error", "MIN_PROFILE": "1+1"}
     outcome = in_node(node, "admin apps list --limit 1", variables)
     assert b"Showing the first 1;" in outcome.stderr
     assert outcome == without_node(node, "admin apps list --limit 1", variables)
@@ -139,7 +139,9 @@ def test_every_such_command_prints_the_same(node: RunningNode) -> None:
 
 def test_the_node_is_found_by_a_file_or_a_relative_path(node: RunningNode, tmp_path: Path) -> None:
     (tmp_path / "options").write_text(f"STORAGE_PATH='{node.storage[0]}'\n")
-    by_file = in_node(node, "admin apps list", {"STORAGE_PATH": "", "ENV_FILE": "options"}, cwd=tmp_path)
+    by_file = in_node(
+        node, "admin apps list", {"STORAGE_PATH": "", "ENV_FILE": "options", "OTHER_FILE": os.devnull}, cwd=tmp_path
+    )
     assert b"second" in by_file.stdout
     assert by_file == in_node(node, "admin apps list", {"STORAGE_PATH": "d1"}, cwd=node.storage[0].parent)
 
@@ -253,6 +255,14 @@ def test_half_an_answer_is_not_printed(node: RunningNode) -> None:
         stdout = process.communicate()[0]
     assert b"half" not in stdout
     assert stdout.count(b"second") == 1
+
+
+def test_an_interrupt_ends_a_command_that_waits_for_the_node(node: RunningNode) -> None:
+    program = (
+        "import signal, socket; from anvil_site.cli import main; signal.signal(2, signal.default_int_handler)\n"
+        "socket.SocketIO.readinto = lambda *_: signal.raise_signal(2); main()"
+    )
+    assert in_node(node, "admin apps list", program=["-c", program]) == (128 + signal.SIGINT, b"", b"")
 
 
 def ask(node: RunningNode, *arguments: str, uid: int | None = None) -> bytes:
