@@ -7,7 +7,7 @@ import sys
 import tempfile
 from argparse import Namespace
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from datetime import datetime
 from functools import partial
 from itertools import chain
@@ -15,7 +15,7 @@ from typing import IO, Any, Final
 
 from anvil.s3.client import BucketConnection
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError, UsageError
-from anvil.s3.protocol import Version, read_versions, versions_query
+from anvil.s3.protocol import Version
 from anvil.s3.table_folders import TableFolders
 from anvil.s3.undo import (
     CHANGED_SINCE_PLAN,
@@ -35,10 +35,6 @@ from anvil_cli.session import CommandSession
 
 _SHOWN_CHANGES: Final = 20
 _CHANGES_PER_VERSIONING_CHECK: Final = 100
-_MAX_BATCH_CHANGES: Final = 32
-_MAX_BATCHED_BYTES: Final = 256 << 10
-"""The size above which a version is restored by itself, so that a batch ends soon after its check."""
-_VERSIONS_PER_CHANGE: Final = 4
 _DONE: Final = {"restore": "restored", "revert": "reverted", "delete": "deleted"}
 
 
@@ -57,13 +53,12 @@ class _UndoCommand:
     def run(self, name_filter: NameFilter) -> None:
         self._require_versioning()
         refuse_misplaced_patterns(self._session, name_filter, [self._location])
-        if not (count := self._write_plan(name_filter)) or self._arguments.dry_run:
+        if not self._write_plan(name_filter) or self._arguments.dry_run:
             return
         if not self._arguments.yes:
             _confirm()
-        batch_size = self._batch_size(count)
         for links in (False, True):
-            self._session.run(self._tasks(batch_size, links=links))
+            self._session.run(self._tasks(links=links))
 
     def _require_versioning(self) -> None:
         bucket = self._objects.bucket
@@ -117,8 +112,8 @@ class _UndoCommand:
                 f"the versions of {self._location} cannot be listed ({error}): if you mean the folder, add a slash"
             ) from None
 
-    def _write_plan(self, name_filter: NameFilter) -> int:
-        """Save and show the plan, and return the number of its changes."""
+    def _write_plan(self, name_filter: NameFilter) -> bool:
+        """Save and show the plan, and return whether it has any changes."""
         arguments, output = self._arguments, self._session.output
         is_silent = arguments.quiet and arguments.yes
         counts: Counter[str] = Counter()
@@ -143,66 +138,24 @@ class _UndoCommand:
         summary = f"{steps}; this adds {readable_size(size)} and keeps all versions" if counts else "nothing to change"
         if not is_silent:
             output.notice(f"plan for {arguments.moment.astimezone().isoformat()}: {summary}")
-        return counts.total()
+        return bool(counts)
 
-    def _tasks(self, batch_size: int, *, links: bool) -> Iterator[Callable[[], None]]:
+    def _tasks(self, *, links: bool) -> Iterator[Callable[[], None]]:
         self._plan.seek(0)
         changes = (
             Change(_read_version(current), wanted and _read_version(wanted))
             for current, wanted in map(json.loads, self._plan)
         )
-        unchecked = _CHANGES_PER_VERSIONING_CHECK
-        for batch in _batches((each for each in changes if each.may_be_link == links), batch_size):
-            if (unchecked := unchecked + len(batch)) > _CHANGES_PER_VERSIONING_CHECK:
+        for index, change in enumerate(each for each in changes if each.may_be_link == links):
+            if index % _CHANGES_PER_VERSIONING_CHECK == 0:
                 self._require_versioning()
-                unchecked = len(batch)
-            yield partial(self._apply_batch, batch)
+            yield partial(self._apply, change)
 
-    def _batch_size(self, count: int) -> int:
-        """Return how many changes may share one check that they are still current, without leaving a thread idle.
-
-        Only Anvil is known to enforce the conditions of copies and deletions, which cover the time after that check.
-        """
-        size = min(_MAX_BATCH_CHANGES, count // (2 * self._arguments.jobs))
-        if size < 2 or listed_versioning(self._objects, self._location.folder().place.key) is None:
-            return 1
-        return int(size)
-
-    def _apply_batch(self, batch: Sequence[Change]) -> None:
-        """Check and delete with one request each. Whatever these leave open is tried by itself, and reported there."""
-        listed, deleted = set[Version](), set[str]()
-        try:
-            listed = self._listed_versions([change.current.key for change in batch])
-            deleted = self._delete([each.current for each in batch if each.wanted is None and each.current in listed])
-        except FatalError:
-            raise
-        except CommandFailed:
-            listed = set()
-        for change in batch:
-            if change.current.key in deleted:
-                self._print(change, _DONE[change.action], "done")
-            else:
-                self._apply(change, is_current=change.wanted is not None and change.current in listed)
-
-    def _listed_versions(self, keys: Sequence[str]) -> set[Version]:
-        """Return one page of the versions that follow the first of the sorted keys."""
-        if len(keys) == 1:
-            return set()
-        prefix = self._location.folder().place.key
-        query = versions_query(prefix, limit=_VERSIONS_PER_CHANGE * len(keys), after=(keys[0], ""))
-        return set(read_versions(self._objects.send("GET", "", query).body).versions)
-
-    def _delete(self, versions: Sequence[Version]) -> set[str]:
-        """Add delete markers to the keys that still have these versions' content, and return those keys."""
-        etags = {version.key: version.etag for version in versions}
-        errors = self._store.delete_many(self._objects.bucket, list(etags), etags)
-        return etags.keys() - {key for key, reason in errors if not reason.startswith("NoSuchKey:")}
-
-    def _apply(self, change: Change, *, is_current: bool) -> None:
-        place = self._location.at(change.current.key).place
+    def _apply(self, change: Change) -> None:
         try:
             # MinIO ignores the conditions on copies and deletions.
-            if not is_current and next(self._store.versions_below(place, page_size=1), None) != change.current:
+            latest = next(self._store.versions_below(self._location.at(change.current.key).place, page_size=1), None)
+            if latest != change.current:
                 raise CommandFailed(CHANGED_SINCE_PLAN)
             apply_change(self._objects, change)
         except FatalError:
@@ -219,20 +172,6 @@ class _UndoCommand:
         self._session.output.done(
             line, name=name, action=change.action, version_id=version, size=change.size, status=status
         )
-
-
-def _batches(changes: Iterable[Change], size: int) -> Iterator[list[Change]]:
-    batch = []
-    for change in changes:
-        if change.size > _MAX_BATCHED_BYTES:
-            yield [change]
-            continue
-        batch.append(change)
-        if len(batch) == size:
-            yield batch
-            batch = []
-    if batch:
-        yield batch
 
 
 def _read_version(fields: list[Any]) -> Version:

@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from anvil.s3 import version_restore
-from anvil.s3.connection import S3Connection
 from anvil_cli.commands import undo
 from tests.interop.test_anvil_any_store import Bucket, anvil_store, new_bucket
 from tests.support.iceberg import ORDERS, Catalog, append, path_of
@@ -154,31 +153,6 @@ def test_writes_after_the_plan_are_kept(anvil: Anvil, bucket: Bucket, monkeypatc
     monkeypatch.setattr(undo, "_confirm", lambda: set_versioning(bucket, "Suspended"))
     assert "is suspended" in anvil("rewind", f"{bucket}/f/", "--to", then).errors
     assert bucket.contents().items() >= written.items()
-
-
-@also_minio
-def test_many_changes_share_requests_and_keep_later_writes(
-    anvil: Anvil, bucket: Bucket, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest
-) -> None:
-    old, new = ({f"f/{number:02}-{kind}": kind for number in range(32)} for kind in ("old", "new"))
-    bucket.fill(old)
-    then = next_second()[0].isoformat()
-    bucket.fill(new | dict.fromkeys(old, "changed"))
-    written = {"f/05-new": "meanwhile", "f/06-old": "meanwhile", "f/07-new": "new", "f/08-old": "changed"}
-    monkeypatch.setattr(undo, "_confirm", lambda: bucket.fill(written))
-    methods, send = [], S3Connection.request
-
-    def counting(connection: S3Connection, method: str, *more: Any, **named: Any) -> Any:
-        methods.append(method)
-        return send(connection, method, *more, **named)
-
-    monkeypatch.setattr(S3Connection, "request", counting)
-    result = anvil("rewind", f"{bucket}/f/", "--to", then, "--jobs", "1")
-    assert (result.status, result.errors.count("changed after the plan")) == (1, len(written))
-    assert len(result.output.splitlines()) == len(old) + len(new) - len(written)
-    assert bucket.contents() == old | written
-    if request.node.callspec.params["bucket"] != "minio":
-        assert len(methods) < 4 * len(old)  # A restore takes three requests.
 
 
 def test_undelete_reports_what_it_cannot_restore(anvil: Anvil, bucket: Bucket) -> None:
