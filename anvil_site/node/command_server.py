@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import json
 import logging
+import os
 import socket
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -23,7 +24,7 @@ from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.options import Options
 from anvil_site.node.command_options import shares_node_options
 from anvil_site.node.command_socket import SILENCE_SECONDS, SOCKET_NAME, describe_build, identify_files, is_own_account
-from anvil_site.node.processes.environment import apply_prefixed_variables
+from anvil_site.node.processes.environment import apply_prefixed_variables, libpq_variables
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.region_calls.command_threads import CommandThreads, Document, Emit, TooManyCommands, output_streams
 from control.global_copy.link import LINK
@@ -142,6 +143,8 @@ class CommandServer:
         if request["files"] != identify_files(variables := request["variables"]):
             raise _Declined("The command sees other files.")
         apply_prefixed_variables(variables)
+        if libpq_variables(variables) != libpq_variables(os.environ):
+            raise _Declined("The same URL may lead the command to another database.")
         layout = find_layout(self._options.storage_paths)
         if not shares_node_options(request["arguments"][0], variables, self._options, self._node, layout):
             raise _Declined("The command has other options.")
@@ -170,6 +173,8 @@ def _execute(arguments: list[str], execution: _Execution) -> int:
     options = vars(parser.parse_args(words))
     if any(options[flag] for flag in _DJANGO_FLAGS):
         raise _Declined("A flag concerns the whole process.")
+    if (options.get("limit") or 0) > MAX_ROWS:
+        raise _Declined("The result may be large, and is in memory before its rows can be counted.")
     try:
         command.execute(**options, **{IN_NODE: True}, **output_streams(execution.write))
     except SystemExit as ending:

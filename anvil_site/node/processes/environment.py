@@ -6,7 +6,7 @@ Every command imports this module first, so it must stay quick to import.
 from __future__ import annotations
 
 import re
-from collections.abc import MutableMapping
+from collections.abc import Mapping, MutableMapping
 from typing import Final
 
 SETTINGS_MODULE: Final = "anvil_site.settings"
@@ -35,9 +35,14 @@ def isolate_libraries(environ: MutableMapping[str, str]) -> None:
     environ["DJANGO_SETTINGS_MODULE"] = SETTINGS_MODULE
 
 
+def libpq_variables(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return PGPORT and the like, which complete a database's URL."""
+    return {name: value for name, value in environ.items() if name.startswith("PG") and name != "PGCONNECT_TIMEOUT"}
+
+
 def remove_libpq_variables(environ: MutableMapping[str, str]) -> None:
     """Remove PGPORT and the like, which describe another server than the embedded one."""
-    for name in [name for name in environ if name.startswith("PG") and name != "PGCONNECT_TIMEOUT"]:
+    for name in libpq_variables(environ):
         del environ[name]
 
 

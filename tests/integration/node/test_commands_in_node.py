@@ -154,6 +154,8 @@ def test_the_node_is_found_by_a_file_or_a_relative_path(node: RunningNode, tmp_p
         ("admin apps show missing", {}, 1, b"anvil: "),
         ("admin nodes list", {"MIN_PROFILE": "4+2"}, 0, b"warning: MIN_PROFILE is '4+2' here"),
         ("admin nodes list", {"ANVIL_REGION": "elsewhere"}, 2, b"REGION is 'elsewhere' here"),
+        ("admin apps list", {"PGPORT": "1"}, 0, b"root"),
+        (f"admin apps list --limit {MAX_ROWS + 1}", {}, 0, b"root"),
         ("admin apps list", {"WORKERS": "many"}, 2, b"WORKERS"),
         ("admin apps list", {"GLOBAL_DATABASE_URL": "postgresql:///other?host=/nonexistent"}, 2, b"is missing"),
     ],
