@@ -29,7 +29,8 @@ _HEADER = struct.Struct(">BBHBHB")
 _PATH = struct.Struct(">IBBB")
 MAX_PATHS = (MAX_EXTENSION_BYTES - _HEADER.size) // _PATH.size
 _INFINITE = 0x7F
-_DISTANT = 0x80
+_DISTANT = _HUNG = 0x80
+"""Flags in the byte of a level. Version 0.4.0 reads the level of a hung drive as infinite."""
 _MIN_BYTES_PER_SECOND = 1 << 14
 
 
@@ -49,6 +50,8 @@ class Delay(NamedTuple):
     seconds: float = 0.0
     resource: int = 0
     """A 16-bit hash of the drive or the processors. Nodes that share them have the same value."""
+    is_hung: bool = False
+    """Whether the drive has stalled for longer than the machine's load explains."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +111,8 @@ def pack_report(report: HealthReport) -> bytes:
     notable = [(key, path) for key, path in report.paths.items() if path.worst_seconds >= GOOD_SECONDS]
     notable.sort(key=lambda entry: entry[1], reverse=True)
     unlisted = max([report.unlisted_seconds, *(path.worst_seconds for _, path in notable[MAX_PATHS:])])
-    flush = (0xFF, 0) if report.flush is None else (_level(report.flush.seconds), report.flush.resource)
+    drive = report.flush
+    flush = (0xFF, 0) if drive is None else (_level(drive.seconds) | _HUNG * drive.is_hung, drive.resource)
     scheduling = _level(report.scheduling.seconds), report.scheduling.resource
     return _HEADER.pack(_VERSION, *flush, *scheduling, _level(unlisted)) + b"".join(
         _PATH.pack(
@@ -132,7 +136,7 @@ def unpack_report(data: bytes) -> HealthReport | None:
         )
         for key, level, worst, traffic in _PATH.iter_unpack(data[_HEADER.size :])
     }
-    database = None if flush == 0xFF else Delay(_value(flush), drive)
+    database = None if flush == 0xFF else Delay(_value(flush & ~_HUNG), drive, bool(flush & _HUNG))
     return HealthReport(paths, database, Delay(_value(scheduling), processors), _value(unlisted))
 
 

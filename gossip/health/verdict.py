@@ -34,7 +34,6 @@ FIRST_RECOVERY_SECONDS = 10.0
 MAX_RECOVERY_SECONDS = 600.0
 FORGET_SECONDS = 600.0
 """The time after a recovery from which a fault no longer counts as a relapse."""
-HUNG_SECONDS = 12.0
 ACCEPT_DISTANCE_SECONDS = 600.0
 FIRST_PROBES_SECONDS = 20.0
 """A distance that shows this soon after a node has appeared is part of the topology, and is accepted at once."""
@@ -93,7 +92,7 @@ def decide(previous: Verdict, reports: Mapping[str, HealthReport], now: float) -
             continue
         is_recovering = not (is_accepted or _is_confirmed(history, now, needed_seconds))
         # The cause names only one of a machine's faults.
-        is_hung = not is_link and (reports[subject[0]].flush or Delay()).seconds >= HUNG_SECONDS
+        is_hung = not is_link and (reports[subject[0]].flush or Delay()).is_hung
         impairments[subject] = Impairment(subject, history.cause, is_recovering, is_accepted, is_hung=is_hung)
     return Verdict(tuple(impairments.values()), histories, measured_since)
 

@@ -176,9 +176,11 @@ def test_a_link_in_a_large_cluster_is_not_blamed_before_all_have_probed_its_ends
     assert [each.nodes for each in decide(verdict, reports, 8).impairments] == [("a", "b")]
 
 
-@pytest.mark.parametrize(("flush_seconds", "is_hung"), [(5.0, False), (15.0, True)])
+@pytest.mark.parametrize("is_hung", [False, True])
 @pytest.mark.parametrize(("delay", "cause"), [(0.0, Cause.DRIVE), (1.0, Cause.CPU)])
-def test_only_a_long_stall_makes_a_drive_hung(flush_seconds: float, is_hung: bool, delay: float, cause: Cause) -> None:
-    reports = {**reports_of("abc"), "a": HealthReport(flush=Delay(flush_seconds), scheduling=Delay(delay))}
+def test_a_hung_drive_is_named_whatever_the_cause(is_hung: bool, delay: float, cause: Cause) -> None:
+    report = unpack_report(pack_report(HealthReport(flush=Delay(15, is_hung=is_hung), scheduling=Delay(delay))))
+    assert 10 < report.flush.seconds <= 15
+    reports = {**reports_of("abc"), "a": report}
     [impairment] = decide(decide(Verdict(), reports, 0), reports, 10).impairments
     assert (impairment.cause, impairment.is_hung) == (cause, is_hung)

@@ -16,7 +16,6 @@ from anvil_durability.block_devices import IoCounters, io_counters
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
 from gossip.health.report import SLOW_SECONDS, Delay
-from gossip.health.verdict import HUNG_SECONDS
 
 logger = logging.getLogger("anvil_site.node.cluster.health.machine")
 
@@ -29,8 +28,9 @@ _FLUSHES = 8
 _STALL_SECONDS = 4.0
 """A single flush counts by itself once it has taken this long."""
 _OVERLOADED_STALL_SECONDS = 12.0
+_HUNG_SECONDS = 12.0
+"""A shorter stall is a hang, which escapes the cluster's limit on handovers, only if the drive completes nothing."""
 _OVERLOADED_HUNG_SECONDS = 30.0
-"""A shorter stall under load is not reported as a hang, which would escape the cluster's limit on handovers."""
 _OVERLOADED_TASKS_PER_CORE = 2
 _LOAD_SAMPLES = 30
 _COUNTER_SAMPLES = 7
@@ -76,12 +76,18 @@ class MachineProbe:
         pending_seconds = 0.0 if began is None else time.monotonic() - began
         if self._is_overloaded():
             seconds = pending_seconds if pending_seconds >= _OVERLOADED_STALL_SECONDS else 0.0
-            if pending_seconds < _OVERLOADED_HUNG_SECONDS:
-                seconds = min(seconds, HUNG_SECONDS - 1)
+            hung_seconds = _OVERLOADED_HUNG_SECONDS
         else:
             seconds = pending_seconds if pending_seconds >= _STALL_SECONDS else min(self._flushes.copy())
+            hung_seconds = _STALL_SECONDS if self._has_stopped() else _HUNG_SECONDS
         # The thread's own wait for a processor is not the drive's fault.
-        return Delay(max(0.0, seconds - 2 * max(self._delays.copy())), self._identify(self._device))
+        seconds = max(0.0, seconds - 2 * max(self._delays.copy()))
+        return Delay(seconds, self._identify(self._device), is_hung=seconds >= hung_seconds)
+
+    def _has_stopped(self) -> bool:
+        """Return whether the drive has lately completed no request. ZFS, Btrfs and NFS have no such counters."""
+        totals = [each.reads + each.writes for _, each in self._counters.copy()]
+        return len(totals) == _COUNTER_SAMPLES and totals[0] == totals[-1]
 
     def _is_overloaded(self) -> bool:
         """Return whether load explains a slow flush, which waits for the drive's other requests and for CPU time."""

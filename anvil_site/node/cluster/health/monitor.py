@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 import time
 from collections.abc import Callable, Mapping
@@ -14,13 +13,14 @@ from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.cluster.health.database_ports import DatabasePorts
 from anvil_site.node.cluster.health.machine import MachineProbe
 from anvil_site.node.cluster.health.path_probe import PathProbe
-from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule, turn_of
+from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule, alarm_delay_seconds, turn_of
 from anvil_site.node.cluster.health.traffic import TrafficMeter
 from anvil_site.node.cluster.live_secrets import LiveSecrets
 from anvil_site.node.cluster.membership import to_peer
 from control.services.topology.node_names import names_by_id
 from dataplane.contracts.storage import Peer
 from dataplane.runtime.clock import seconds_to_next_multiple
+from dataplane.tasks.waiting import pause
 from dataplane.transport.peers.auth import PeerKeys
 from dataplane.transport.peers.link import PeerSession
 from gossip.agent import GossipAgent
@@ -32,6 +32,9 @@ from gossip.view import MembershipView
 logger = logging.getLogger("anvil_site.node.cluster.health.monitor")
 
 _ROUND_SECONDS = 0.5
+_QUICK_ROUND_SECONDS = 0.1
+"""Quick rounds after an alarm make up for the time that it took to start the probes."""
+_QUICK_SECONDS = 15.0
 
 
 class HealthMonitor:
@@ -54,6 +57,9 @@ class HealthMonitor:
         self._is_changing = False
         self._alarm = asyncio.Event()
         """Set while any node reports a slow probe."""
+        self._suspicion = asyncio.Event()
+        """Set by what may raise the alarm, which must not wait for the next round."""
+        self._quick_until = 0.0
         self._ranks: Mapping[str, int] = {}
         self._traffic = TrafficMeter()
         self._verdict = Verdict()
@@ -61,6 +67,7 @@ class HealthMonitor:
 
     def show(self, view: MembershipView) -> None:
         self._view = view
+        self._suspect()  # A new view may bring another node's report.
         self._on_view(replace(view, impairments=self._impairments, names=self._names))
 
     async def load_names(self) -> None:
@@ -79,12 +86,22 @@ class HealthMonitor:
             with self._machine.running(), self._database_ports.running():
                 async with asyncio.TaskGroup() as tasks:
                     while True:
-                        await asyncio.sleep(seconds_to_next_multiple(_ROUND_SECONDS))
+                        await self._await_round()
                         agent.set_extension(pack_report(self._report()))
                         self._is_changing = any(probe.is_changing for probe, _ in self._probes.values())
                         self._set_peers(self._decide(agent.extensions()), session, tasks)
         finally:
             await session.close()
+
+    def _suspect(self) -> None:
+        if not self._alarm.is_set():
+            self._suspicion.set()
+
+    async def _await_round(self) -> None:
+        quick_seconds = min(_QUICK_ROUND_SECONDS * probe_interval_factor(len(self._probes)), _ROUND_SECONDS)
+        seconds = quick_seconds if time.monotonic() < self._quick_until else _ROUND_SECONDS
+        await pause(self._suspicion, seconds_to_next_multiple(seconds))
+        self._suspicion.clear()
 
     def _report(self) -> HealthReport:
         probes = {path_key(peer.node_id): probe for peer, (probe, _) in self._probes.items()}
@@ -105,10 +122,11 @@ class HealthMonitor:
             if member.is_present and (report := unpack_report(extensions.get(member.node_id, b""))) is not None
         }
         self._ranks = {node: rank for rank, node in enumerate(sorted(reports))}
-        if any(report.has_slow_probe for report in reports.values()):
-            self._alarm.set()
-        else:
+        if not any(report.has_slow_probe for report in reports.values()):
             self._alarm.clear()
+        elif not self._alarm.is_set():
+            self._alarm.set()
+            self._quick_until = time.monotonic() + _QUICK_SECONDS
         self._verdict = decide(self._verdict, reports, time.monotonic())
         impairments = tuple(
             replace(each, names=tuple(self._names.get(node, node) for node in each.nodes))
@@ -125,7 +143,7 @@ class HealthMonitor:
         for peer in self._probes.keys() - peers:
             self._probes.pop(peer)[1].cancel()
         for peer in peers - self._probes.keys():
-            probe = PathProbe(session, peer)
+            probe = PathProbe(session, peer, self._suspect)
             self._probes[peer] = probe, tasks.create_task(self._keep_probing(probe), name="probe")
 
     async def _keep_probing(self, probe: PathProbe) -> None:
@@ -141,12 +159,12 @@ class HealthMonitor:
                 seconds = time.monotonic() - began
                 is_urgent = probe.is_changing or (self._is_changing and not probe.is_full)
                 pause_seconds = schedule.pause_seconds(len(self._probes), seconds, is_urgent=is_urgent)
-                # An alarm ends the pause after a check, unless that would make many probes start together.
-                if was_checked and probe_interval_factor(len(self._probes)) == 1:
-                    with contextlib.suppress(TimeoutError):
-                        await asyncio.wait_for(self._alarm.wait(), pause_seconds)
-                else:
+                if not was_checked:
                     await asyncio.sleep(pause_seconds)
+                    continue
+                await pause(self._alarm, pause_seconds)
+                if self._alarm.is_set():
+                    await asyncio.sleep(alarm_delay_seconds(len(self._probes)))
         finally:
             probe.close()
 

@@ -13,7 +13,7 @@ import select
 import socket
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from anvil_site.node.cluster.health.tcp_statistics import TcpStatistics, read_statistics
@@ -66,8 +66,10 @@ _NOT_CONNECTED = _Sample(math.inf, timeouts=1)
 
 
 class PathProbe:
-    def __init__(self, session: PeerSession, peer: Peer) -> None:
+    def __init__(self, session: PeerSession, peer: Peer, on_late: Callable[[], None] = lambda: None) -> None:
+        """`on_late` is called as soon as a probe or check is slow, which may be long before its end."""
         self.peer = peer
+        self._on_late = on_late
         self.host = ""
         """The peer's IP address, once a connection has succeeded."""
         self._link = PeerLink(session, peer, lambda *_: None)
@@ -266,6 +268,8 @@ class PathProbe:
             await asyncio.wait([request], timeout=SLOW_SECONDS)
             after = read_statistics(connection)
             seconds = after.network_seconds(before)
-            self._is_late |= seconds >= SLOW_SECONDS
+            if seconds >= SLOW_SECONDS and not self._is_late:
+                self._is_late = True
+                self._on_late()
             if request.done() or seconds >= _REPEATS * self._timeout_seconds or time.monotonic() >= deadline:
                 return after

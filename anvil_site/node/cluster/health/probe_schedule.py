@@ -25,6 +25,12 @@ def turn_of(sender: int, receiver: int) -> int:
     return (sender + receiver) % (_TURNS // 2) + _TURNS // 2 * (sender < receiver)
 
 
+def alarm_delay_seconds(peers: int) -> float:
+    """Return the time from an alarm to a path's first probe. Many probes must not start together."""
+    scale = probe_interval_factor(peers)
+    return random.uniform(0, scale * _URGENT_INTERVAL_SECONDS) if scale > 1 else 0.0  # noqa: S311 - jitter
+
+
 class ProbeSchedule:
     def __init__(self) -> None:
         self._budget_seconds = _URGENT_BURST_SECONDS

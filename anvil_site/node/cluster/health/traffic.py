@@ -11,6 +11,8 @@ from anvil_site.node.cluster.health.tcp_statistics import TcpConnection, TcpStat
 from gossip.health.report import SLOW_SECONDS, SMALL_PROBE_BYTES, PathQuality, is_doubtful, with_shared_traffic
 
 _ROUNDS = 10
+_ROUND_SECONDS = 0.4
+"""The shortest time between samples, so that frequent reports do not shorten the period that they cover."""
 _UNUSED = TcpStatistics(0, 0, 0, 0, 0, 0, 0, 0)
 
 
@@ -48,7 +50,8 @@ class TrafficMeter:
     def with_traffic(self, paths: Mapping[int, PathQuality], hosts: Mapping[int, str]) -> dict[int, PathQuality]:
         """Take the next sample, and return the paths with their traffic. `hosts` has the addresses of their peers."""
         if any(quality.worst_seconds >= SLOW_SECONDS for quality in paths.values()):
-            self._sample()
+            if not self._rounds or time.monotonic() >= self._rounds[-1][0] + _ROUND_SECONDS:
+                self._sample()
         else:
             self._connections = {}
             self._rounds.clear()

@@ -30,7 +30,6 @@ from gossip.health.report import (
     pack_report,
     unpack_report,
 )
-from gossip.health.verdict import HUNG_SECONDS
 from tests.support.peers import PeerNode, running_region
 
 
@@ -108,19 +107,32 @@ def test_with_long_run_queues_the_counters_of_the_drive_decide(
     assert any(map(simulated.is_slow_after_flush, [0.5] * 10)) == expected
 
 
-@pytest.mark.parametrize(("stall_seconds", "is_hung"), [(20, False), (40, True)])
-def test_load_explains_a_longer_stall_before_the_drive_counts_as_hung(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stall_seconds: int, is_hung: bool
+@pytest.mark.parametrize(
+    ("requests_per_second", "stall_seconds", "is_hung"),
+    [
+        (0, 4, True),
+        (5, 10, False),
+        (5, 12, True),
+        (None, 10, False),
+        (None, 12, True),
+        (100, 20, False),
+        (100, 30, True),
+    ],
+)
+def test_the_more_a_drive_completes_the_longer_it_may_stall_before_it_counts_as_hung(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, requests_per_second: int | None, stall_seconds: int, is_hung: bool
 ) -> None:
-    simulated, reported = SimulatedMachine(tmp_path, monkeypatch, requests_per_second=100), []
+    simulated, reported = SimulatedMachine(tmp_path, monkeypatch, requests_per_second or 0), []
+    if requests_per_second is None:
+        monkeypatch.setattr(machine, "io_counters", lambda _: None)
 
     def stall(*_: object) -> None:
         simulated.run(stall_seconds)
-        reported.append(simulated.probe.flush.seconds)
+        reported.append(simulated.probe.flush)
 
     monkeypatch.setattr(machine.os, "write", stall)
     simulated.probe.measure_flush()
-    assert (reported[0] >= SLOW_SECONDS, reported[0] >= HUNG_SECONDS) == (True, is_hung)
+    assert (reported[0].seconds, reported[0].is_hung) == (stall_seconds, is_hung)
 
 
 def test_the_work_of_the_probe_is_no_scheduling_delay(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -149,6 +161,7 @@ def test_traffic_within_the_machine_does_not_fill_its_links(monkeypatch: pytest.
         return {key: value for key, value in all_connections().items() if key.host.startswith("127.")}
 
     monkeypatch.setattr(traffic, "all_connections", without_other_machines)
+    monkeypatch.setattr(traffic, "_ROUND_SECONDS", 0.0)
     slow, meter = PathQuality(1.0, 1.0), traffic.TrafficMeter()
     paths, hosts = {1: slow, 2: slow}, {1: "127.0.83.1", 2: "127.0.83.2"}
     with ExitStack() as stack:
