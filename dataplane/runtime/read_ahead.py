@@ -49,10 +49,9 @@ class ReadAhead:
 
     def __init__(self, ahead_segments: int, memory: BatchAccount, on_change: Callable[[int], None]) -> None:
         self._ahead_segments = ahead_segments
-        self._memory = memory
+        self.memory = memory
         self._on_change = on_change
         self._readers = 0
-        self.used_bytes = 0
 
     async def spans(
         self,
@@ -68,7 +67,7 @@ class ReadAhead:
         one segment, which its admission covers. A slow consumer gets short spans. `window_bytes` returns how much a
         distant source needs in flight. The read goes that far ahead if its share of the memory allows.
         """
-        started, memory = 0, self._memory
+        started, memory = 0, self.memory
         largest = paced = max(FIRST_SPAN_SEGMENTS, memory.max_bytes // MIN_CONCURRENT_SPANS // segment_bytes)
         self._readers += 1
         pending: deque[_Span[Segment, Result]] = deque()
@@ -88,31 +87,27 @@ class ReadAhead:
                             break
                         span = span[:1]
                     pending.append(_Span(span, asyncio.ensure_future(sizer.measure(read, span)), taken_bytes))
-                    self._account(len(span), segment_bytes)
+                    self._on_change(len(span))
                     started += len(span)
                 await pending[0].result
                 began = time.monotonic()
                 yield pending[0].segments, pending[0].result.result()
                 paced = _affordable(len(pending[0].segments), began, largest)
-                self._release(pending.popleft(), segment_bytes)
+                self._release(pending.popleft())
         finally:
             self._readers -= 1
-            await self._cancel_all(pending, segment_bytes)
+            await self._cancel_all(pending)
 
-    def _account(self, segments: int, segment_bytes: int) -> None:
-        self.used_bytes += segments * segment_bytes
-        self._on_change(segments)
+    def _release(self, span: _Span[Segment, Result]) -> None:
+        self.memory.give(span.taken_bytes)
+        self._on_change(-len(span.segments))
 
-    def _release(self, span: _Span[Segment, Result], segment_bytes: int) -> None:
-        self._memory.give(span.taken_bytes)
-        self._account(-len(span.segments), segment_bytes)
-
-    async def _cancel_all(self, pending: deque[_Span[Segment, Result]], segment_bytes: int) -> None:
+    async def _cancel_all(self, pending: deque[_Span[Segment, Result]]) -> None:
         """Cancel and remove the reads. A failed one would otherwise form a cycle with its traceback."""
         tasks = [span.result for span in pending]
         while pending:
             pending[0].result.cancel()
-            self._release(pending.popleft(), segment_bytes)
+            self._release(pending.popleft())
         await asyncio.gather(*tasks, return_exceptions=True)
 
 

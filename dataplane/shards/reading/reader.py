@@ -168,7 +168,7 @@ class ShardReader:
         A lone read starts with a small batch, so that sending begins early. Concurrent reads overlap anyway. A read
         from distant peers does not spend a round trip on measuring its first batch, because their windows bound it.
         """
-        starts_small = not is_distant and not self.read_ahead.used_bytes
+        starts_small = not is_distant and not self.read_ahead.memory.used_bytes
         sizer = SpanSizer(batch_segments(blob), FIRST_SPAN_SEGMENTS if starts_small else self._measured_segments)
         sizer.is_settled |= is_distant
         return sizer

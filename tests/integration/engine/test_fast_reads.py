@@ -283,7 +283,7 @@ async def test_an_abandoned_read_releases_its_read_ahead_memory(stored: Stored) 
         async with aclosing(stored.reader.read(stored.blob, 0, SIZE)) as reading:
             for _ in range(pieces):
                 await anext(reading)
-    assert stored.reader.read_ahead.used_bytes == 0
+    assert stored.reader.read_ahead.memory.used_bytes == 0
 
 
 async def test_reads_work_without_the_native_extension(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from prometheus_client import REGISTRY
 
 from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.crypto.envelope import Envelope
@@ -253,12 +254,13 @@ async def test_stalled_downloads_hold_one_segment_each_beyond_the_limit(
     monkeypatch.setattr("dataplane.runtime.read_ahead.SPAN_SECONDS", 1000)
     memory = BatchMemory(12 * MIB)
     reader = ShardReader(stored.region.transport, Envelope(RING), NO_HEDGING, batch_memory=memory)
+    before = REGISTRY.get_sample_value("anvil_blob_segments_reading")
     async with AsyncExitStack() as downloads:
         for _ in range(7):
             pieces = await downloads.enter_async_context(aclosing(reader.read(stored.blob, 0, len(DATA))))
             assert bytes(await anext(pieces)) == DATA[:MIB]
-        assert reader.read_ahead.used_bytes == (2 + 4 + 5 * 1) * MIB
-    assert reader.read_ahead.used_bytes == memory.used_bytes == 0
+        assert REGISTRY.get_sample_value("anvil_blob_segments_reading") - before == 2 + 4 + 5 * 1
+    assert (REGISTRY.get_sample_value("anvil_blob_segments_reading"), memory.used_bytes) == (before, 0)
 
 
 async def test_an_append_that_exceeds_a_message_is_split(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -273,9 +273,9 @@ async def test_a_distant_read_goes_far_ahead_within_its_memory_limit(
     memory = BatchMemory(limit * blob.segment_bytes * 4 // 3)
     reader = ShardReader(cluster.region.transport, Envelope(RING), cluster.reader.settings, batch_memory=memory)
     async with aclosing(reader.read(blob, 0, blob.size)) as pieces:
-        peak_bytes = max([reader.read_ahead.used_bytes async for _ in pieces])
+        peak_bytes = max([reader.read_ahead.memory.used_bytes async for _ in pieces])
     assert least <= peak_bytes // blob.segment_bytes <= limit
-    assert reader.read_ahead.used_bytes == 0
+    assert reader.read_ahead.memory.used_bytes == 0
 
 
 @pytest.mark.usefixtures("distant")
@@ -284,8 +284,8 @@ async def test_a_distant_read_goes_ahead_before_its_first_response(cluster: Clus
     for link in cluster.links:
         link.inbound.is_open.clear()
     reading = asyncio.create_task(cluster.read(blob))
-    await until(lambda: cluster.reader.read_ahead.used_bytes, "the read has begun")
-    requested_bytes = cluster.reader.read_ahead.used_bytes
+    await until(lambda: cluster.reader.read_ahead.memory.used_bytes, "the read has begun")
+    requested_bytes = cluster.reader.read_ahead.memory.used_bytes
     for link in cluster.links:
         link.inbound.is_open.set()
     await reading

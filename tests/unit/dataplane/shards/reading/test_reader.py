@@ -167,7 +167,7 @@ async def test_read_ahead_memory_is_released() -> None:
             async for _ in pieces:
                 if stop_early:
                     break
-        assert reader.read_ahead.used_bytes == 0
+        assert reader.read_ahead.memory.used_bytes == 0
 
 
 async def test_a_cancelled_read_ends_its_tasks() -> None:
@@ -187,7 +187,7 @@ async def test_a_cancelled_read_ends_its_tasks() -> None:
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    assert reader.read_ahead.used_bytes == 0
+    assert reader.read_ahead.memory.used_bytes == 0
     assert asyncio.all_tasks() == {asyncio.current_task()}
 
 
