@@ -7,6 +7,7 @@ import ipaddress
 import socket
 import struct
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import NamedTuple
 
 _TCP_INFO = struct.Struct("=2xB97xI16xQQ12xI4xI8xQQ")
@@ -72,16 +73,24 @@ def all_connections(host: str = "") -> dict[TcpConnection, TcpStatistics]:
     for family in (socket.AF_INET, socket.AF_INET6):
         for message in _dump(family, _host_filter(host) if host else b""):
             local, remote, cookie = _CONNECTION.unpack_from(message)
-            address = ipaddress.ip_address(remote[:4] if family == socket.AF_INET else remote)
-            address = getattr(address, "ipv4_mapped", None) or address
-            connection = TcpConnection(str(address), cookie, is_local=local == remote or address.is_loopback)
+            name, is_loopback = _describe(remote[:4] if family == socket.AF_INET else remote)
+            connection = TcpConnection(name, cookie, is_local=local == remote or is_loopback)
             position = _CONNECTION.size
             while position < len(message):
                 size, kind = _ATTRIBUTE.unpack_from(message, position)
                 if kind == _INET_DIAG_INFO:
                     found[connection] = _parse(message[position + _ATTRIBUTE.size : position + size])
+                    break
                 position += _aligned(size)
     return found
+
+
+@lru_cache(maxsize=1024)
+def _describe(packed: bytes) -> tuple[str, bool]:
+    """Return the text of an IP address, and whether it is a loopback address."""
+    address = ipaddress.ip_address(packed)
+    address = getattr(address, "ipv4_mapped", None) or address
+    return str(address), address.is_loopback
 
 
 def _host_filter(host: str) -> bytes:

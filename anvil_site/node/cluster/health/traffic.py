@@ -21,13 +21,19 @@ class PeerTraffic:
 
     def __init__(self) -> None:
         self._connections: Mapping[TcpConnection, TcpStatistics] = {}
+        self._local_host: str | None = None
 
     def has_flowed_well(self, host: str) -> bool:
         """Return whether the kernel reports no loss, stall or slow transfer to `host` since the last call."""
+        if host == self._local_host:
+            return True
         try:
             previous, self._connections = self._connections, all_connections(host)
         except OSError:
             return False
+        if self._connections and all(each.is_local for each in self._connections):
+            # No link lies between them, and the address also matches the traffic of all other local programs.
+            self._local_host, self._connections = host, {}
         return not any(_has_suffered(previous.get(key, _UNUSED), after) for key, after in self._connections.items())
 
 

@@ -11,6 +11,7 @@ from itertools import pairwise, permutations
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -324,6 +325,14 @@ async def test_a_check_is_enough_while_ordinary_traffic_flows_well(
     assert await path.probe.check(0)
     path.traffic = path.traffic._replace(**change)
     assert await path.probe.check(0) == is_enough
+
+
+def test_the_traffic_to_a_peer_on_the_same_machine_is_not_watched(monkeypatch: pytest.MonkeyPatch) -> None:
+    listing = Mock(return_value={TcpConnection("127.0.0.1", 1, True): TcpStatistics(1, 1, 0, 0, 0, 0, 0, 0)})
+    monkeypatch.setattr(traffic, "all_connections", listing)
+    watched = traffic.PeerTraffic()
+    assert all(watched.has_flowed_well("127.0.0.1") for _ in range(3))
+    assert listing.call_count == 1
 
 
 async def test_a_slow_check_calls_for_probes_and_does_not_count_against_the_path(path: SimulatedPath) -> None:
