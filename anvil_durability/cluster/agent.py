@@ -28,7 +28,7 @@ from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved
 from anvil_durability.cluster.revocations import RemovedMember, Revocations, guest_name, is_guest_name
 from anvil_durability.cluster.secret_sync import synchronize_secrets
 from anvil_durability.cluster.shared_values import JoinPolicy
-from anvil_durability.databases.change_token import global_snapshot
+from anvil_durability.databases.topology_changes import topology_fingerprint
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from control.global_copy.link import LINK
 from control.global_copy.source import CutOff
@@ -137,7 +137,7 @@ class MemberAgent:
 
     def _follow_database(self) -> dict[str, Any]:
         """Reconcile the files with the database, unless neither has changed. Return the description of the members."""
-        state = _current_snapshot(), self._file_versions(), DatabaseState.load(self._layout).hosts, LINK.switches
+        state = _current_topology(), self._file_versions(), DatabaseState.load(self._layout).hosts, LINK.switches
         if state != self._settled:
             record = require_membership(self._layout)
             if record.is_guest and not cluster_members.own_members().filter(node_id=self._node_id).exists():
@@ -219,12 +219,12 @@ class MemberAgent:
                 Revocations(earlier | removed, keys, clusters).without(exempt).save(self._files)
 
 
-def _current_snapshot() -> str:
-    """Return the database's snapshot, with a new connection if a failover has ended that of the previous round."""
+def _current_topology() -> str:
+    """Return the topology's fingerprint, with a new connection if a failover has ended the previous round's."""
     if cast("Any", connection).is_on_copy and not LINK.is_cut_off:
         connection.close()
     if connection.connection is not None:
         with contextlib.suppress(Error):
-            return global_snapshot()
+            return topology_fingerprint()
         connection.close()
-    return global_snapshot()
+    return topology_fingerprint()

@@ -34,13 +34,13 @@ class DatabaseChangeToken:
         other = snapshot  # One snapshot covers all databases on a server.
         if self._shared_looks:
             self._shared_looks -= 1
-        elif self._log is None and (other := await in_thread(global_snapshot)) == snapshot:
+        elif self._log is None and (other := await in_thread(_global_snapshot)) == snapshot:
             self._shared_looks = _SHARED_LOOKS  # Snapshots include the server's start time, so the server is the same.
         self._token = f"{snapshot} {other}"
         return self._token
 
 
-def global_snapshot() -> str:
+def _global_snapshot() -> str:
     with connections[GLOBAL_ALIAS].cursor() as cursor:
         cursor.execute(SNAPSHOT)
         [snapshot] = cursor.fetchone()

@@ -24,6 +24,7 @@ from anvil_durability.backup.scheduler import ScheduledBackups
 from anvil_durability.databases.change_token import DatabaseChangeToken
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.databases.topology_changes import TopologyWatcher
 from anvil_durability.databases.wal_activity import WalActivity
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_durability.snapshots.job import snapshot_jobs
@@ -75,6 +76,7 @@ from anvil_site.observability import logs
 from anvil_site.roles.pod_succession import succession_job
 from control.deployment import get_deployment
 from control.directory.subscriptions import tenant_ids_of
+from control.models import OutboxEntry
 from control.services.buckets import outbox
 from control.services.repair.repair import retry_now
 from control.services.topology import database_health
@@ -107,6 +109,7 @@ logger = logging.getLogger("anvil_site.roles.steward")
 POOL_SIZE = 4
 """The number of connections to the regional database. It is small so that background work cannot starve requests."""
 OUTBOX_INTERVAL_SECONDS = 5.0
+TOPOLOGY_INTERVAL_SECONDS = 2.0
 
 
 async def serve(options: Options, node: RunningNode, arguments: argparse.Namespace) -> None:
@@ -245,10 +248,15 @@ async def _run_jobs(
 
     `read_token` returns the current database snapshot. Jobs that only read the databases idle while it is unchanged.
     """
-    changes = CommitWatcher()
+    changes, topology = CommitWatcher(), TopologyWatcher()
+    narrow = [job for job in periodic if job.reads_only_topology]
+    others = [job for job in periodic if not job.reads_only_topology]
+    others.append(topology.periodic_job(TOPOLOGY_INTERVAL_SECONDS))
     async with asyncio.TaskGroup() as group:
         group.create_task(changes.watch(read_token, stop))
-        group.create_task(run_tasks(queue, tasks, periodic, stop, changes))
+        group.create_task(run_tasks(queue, tasks, others, stop, changes))
+        for job in narrow:
+            group.create_task(run_periodically(job, stop, topology))
 
 
 @asynccontextmanager
@@ -307,6 +315,8 @@ async def process_outbox() -> None:
 def _drain_outbox() -> outbox.OutboxDrainResult:
     close_old_connections()
     try:
+        if not OutboxEntry.objects.exists():  # A claim needs a transaction and a long statement.
+            return outbox.OutboxDrainResult(0, 0)
         return outbox.drain(regional=get_deployment().regional)
     finally:
         close_old_connections()

@@ -107,6 +107,8 @@ class PeriodicJob:
     Heartbeats then wake the resting jobs once, instead of once for each node. A job under a lease must not be aligned,
     because the same node would always get it.
     """
+    reads_only_topology: bool = False
+    """Whether only a change of the topology, such as nodes and stores, ends the job's rest, instead of any commit."""
 
     def __post_init__(self) -> None:
         if self.every_seconds <= 0:

@@ -42,7 +42,9 @@ class RepairPause:
         self._set(paused=self._paused)
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("obey-pause", self.run, POLL_INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)
+        return PeriodicJob(
+            "obey-pause", self.run, POLL_INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS, reads_only_topology=True
+        )
 
     async def run(self) -> None:
         """Read the pause state and apply it. May raise django.db.Error."""

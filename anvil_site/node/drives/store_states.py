@@ -17,6 +17,7 @@ from django.db import Error, transaction
 
 from anvil_durability.block_devices import disk_of, drive_type_of
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.databases.topology_changes import TopologyWatcher
 from anvil_durability.node_state.stores import boot_id
 from anvil_site.node.drives.drive_meter import DriveMeter
 from control.global_copy.link import LINK
@@ -26,7 +27,7 @@ from dataplane.contracts.storage import ErasureProfile, StoreCondition
 from dataplane.placement.policy import StripePolicy
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.changes import CommitWatcher
-from dataplane.tasks.periodic import wait_for_change
+from dataplane.tasks.periodic import run_periodically, wait_for_change
 from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.tasks.waiting import pause
 from dataplane.transport.base import StoreSpace, known_spaces
@@ -115,6 +116,12 @@ class StoreStateCache:
 
     async def run(self, changes: CommitWatcher) -> None:
         """Refresh until cancelled, for processes without periodic jobs. `changes` must track the global database."""
+        topology = TopologyWatcher()
+        async with asyncio.TaskGroup() as group:
+            group.create_task(run_periodically(topology.periodic_job(POLL_INTERVAL_SECONDS), asyncio.Event(), changes))
+            await self._follow(topology)
+
+    async def _follow(self, changes: TopologyWatcher) -> None:
         while True:
             self._wakeup.clear()
             seen = changes.count
@@ -124,7 +131,9 @@ class StoreStateCache:
                 await wait_for_change(self._wakeup, changes, seen, self._rest_seconds - POLL_INTERVAL_SECONDS)
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("watch-stores", self.refresh, POLL_INTERVAL_SECONDS, self._rest_seconds)
+        return PeriodicJob(
+            "watch-stores", self.refresh, POLL_INTERVAL_SECONDS, self._rest_seconds, reads_only_topology=True
+        )
 
 
 class StoreHeartbeat:

@@ -131,7 +131,7 @@ JOBS: Final = (
     "replication report-client-load report-healing retired-blobs scrub see-regions see-stores server-key "
     "server-key-uses show-lost-stores statistics storage-classes text-indexes tier-scrub usage "
     "usage-report vectors watch-regions watch-promotions watch-stores watch-drives trim-heap mirrors state-watch "
-    "measure-resources"
+    "measure-resources watch-topology"
 )
 EXEMPT_JOBS: Final = {
     _CLUSTER: (

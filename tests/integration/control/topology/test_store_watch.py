@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import timedelta
 from pathlib import Path
 
 import pytest
 from django.db import OperationalError
 from django.db.models import F
+from django.db.models.functions import Now
 
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.databases.topology_changes import TopologyWatcher
 from anvil_site.node.drives.store_states import StoreHeartbeat, StoreStateCache
-from control.models import Region, Store
+from control.models import Node, Region, Store, Tenant
 from control.services.origin import AuditOrigin
 from control.services.topology import stores as service
 from control.services.topology.nodes import register_node, register_store
@@ -48,6 +50,24 @@ async def test_store_state_changes_reach_the_transport(stores: Stores, region: R
     await in_thread(lambda: service.cancel_removal(second, origin=origin))
     await watch.refresh()
     assert await writable(stores) == [1, 2, 3]
+
+
+@pytest.mark.usefixtures("stores")
+async def test_jobs_that_read_the_topology_wake_only_for_its_changes() -> None:
+    topology = TopologyWatcher()
+
+    async def wakes_after(change: Callable[[], object]) -> bool:
+        await topology.look()
+        seen = topology.count
+        await in_thread(change)
+        await topology.look()
+        return topology.count != seen
+
+    assert not await wakes_after(lambda: Tenant.objects.create(name="another"))
+    assert await wakes_after(lambda: Region.objects.update(healing_paused_at=Now()))
+    assert await wakes_after(lambda: Node.objects.update(started_at=Now()))
+    assert await wakes_after(lambda: Store.objects.filter(number=2).update(fault="missing"))
+    assert await wakes_after(lambda: Store.objects.filter(number=2).delete())
 
 
 async def test_a_store_without_heartbeats_is_marked_away_after_the_grace_period(stores: Stores, region: Region) -> None:
