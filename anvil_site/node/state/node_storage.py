@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from anvil_durability.databases.ballast import free_ballast_if_needed
+from anvil_durability.databases.binaries import EmbeddedPostgresError
 from anvil_durability.databases.mirrors.mirror_set import MirrorMaintenance
 from anvil_durability.databases.mirrors.placement import MirrorPlacement
 from anvil_durability.databases.postgres import PostgresStartFailed, create_databases, is_initialized
@@ -257,7 +258,14 @@ class NodeStorage:
         database = MirroredServer(layout, settings, survey, record, wants_mirrors=wants_mirrors)
         if not is_initialized(layout.postgres):
             logger.info("First start: creating the database, which can take half a minute")
-        database.start()
+        try:
+            database.start()
+        except EmbeddedPostgresError:
+            if record is None:  # A drive that arrives during a first start is the cause, and the error only a symptom.
+                call_on_drives(
+                    [Path(str(layout.root))], partial(startup_checks.refuse_late_store, survey), START_TIMEOUT_SECONDS
+                )
+            raise
         if check_files:
             database.require_all_files()
         self.database = database
