@@ -56,13 +56,8 @@ class DriveReporter:
         self._exported: set[_Labels] = set()
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob(
-            "show-lost-stores",
-            self.read_recorded_faults,
-            INTERVAL_SECONDS,
-            LONG_IDLE_INTERVAL_SECONDS,
-            reads_only_topology=True,
-        )
+        # It also depends on the cached states of the stores, which may follow a change of the topology only later.
+        return PeriodicJob("show-lost-stores", self.read_recorded_faults, INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)
 
     async def read_recorded_faults(self) -> None:
         """Add to the metrics the faults of stores that this node does not probe."""

@@ -104,8 +104,8 @@ class StoreStateCache:
             self._transport.policy = policy
         self._transport.apply_store_states(self.conditions())
 
-    async def look(self) -> None:
-        """Reload the store states, logging a database error.
+    async def look(self) -> bool:
+        """Reload the store states, and return whether that has succeeded. A database error is logged.
 
         Until this succeeds, the supervisor's startup list applies.
         """
@@ -113,6 +113,8 @@ class StoreStateCache:
             await self.refresh()
         except Error as error:
             logger.warning("Cannot read the stores' states", extra={"reason": str(error)})
+            return False
+        return True
 
     async def run(self, changes: CommitWatcher) -> None:
         """Refresh until cancelled, for processes without periodic jobs. `changes` must track the global database."""
@@ -125,9 +127,9 @@ class StoreStateCache:
         while True:
             self._wakeup.clear()
             seen = changes.count
-            await self.look()
+            is_current = await self.look()
             await pause(self._wakeup, POLL_INTERVAL_SECONDS)
-            if self._rest_seconds > POLL_INTERVAL_SECONDS:
+            if is_current and self._rest_seconds > POLL_INTERVAL_SECONDS:
                 await wait_for_change(self._wakeup, changes, seen, self._rest_seconds - POLL_INTERVAL_SECONDS)
 
     def periodic_job(self) -> PeriodicJob:

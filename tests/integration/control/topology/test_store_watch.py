@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 from django.db import OperationalError
@@ -13,13 +15,17 @@ from django.db.models.functions import Now
 
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.databases.topology_changes import TopologyWatcher
+from anvil_site.node.drives import store_states
 from anvil_site.node.drives.store_states import StoreHeartbeat, StoreStateCache
 from control.models import Node, Region, Store, Tenant
 from control.services.origin import AuditOrigin
 from control.services.topology import stores as service
 from control.services.topology.nodes import register_node, register_store
+from dataplane.tasks.changes import CommitWatcher
+from dataplane.tasks.waiting import cancel_and_wait
 from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.engine import Stores, make_stores
+from tests.support.waiting import until
 
 
 @pytest.fixture
@@ -104,3 +110,26 @@ async def test_cached_store_states_survive_a_database_outage(
     assert watch.conditions() == before
     with pytest.raises(OperationalError):
         await watch.refresh()
+
+
+async def test_a_failed_refresh_is_repeated_without_a_further_change(
+    stores: Stores, region: Region, origin: AuditOrigin, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await in_thread(lambda: service.set_read_only(Store.objects.get(number=1), read_only=True, origin=origin))
+    conditions, errors = service.conditions, [OperationalError("away")] * 3
+
+    def fails_at_first(*arguments: Any, **named: Any) -> Any:
+        if errors:
+            raise errors.pop()
+        return conditions(*arguments, **named)
+
+    monkeypatch.setattr(service, "conditions", fails_at_first)
+    monkeypatch.setattr(store_states, "POLL_INTERVAL_SECONDS", 0.01)
+    monkeypatch.setattr(store_states, "IDLE_INTERVAL_SECONDS", 3600)
+    watch = StoreStateCache(region.name, stores.transport, grace_seconds=36_000)
+    following = asyncio.create_task(watch.run(CommitWatcher()))
+    try:
+        await until(watch.conditions, "the states are read")
+    finally:
+        await cancel_and_wait(following)
+    assert await writable(stores) == [2, 3]
