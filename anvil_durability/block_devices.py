@@ -17,6 +17,7 @@ class IoCounters(NamedTuple):
     busy_seconds: float
     writes: int = 0
     in_flight: int = 0
+    discards: int = 0
 
 
 def io_counters(device: int, sysfs: Path = Path("/sys")) -> IoCounters | None:
@@ -25,7 +26,8 @@ def io_counters(device: int, sysfs: Path = Path("/sys")) -> IoCounters | None:
         fields = (_device_link(device, sysfs) / "stat").read_bytes().split()
     except OSError:
         return None
-    return IoCounters(int(fields[0]), int(fields[3]) / 1000, int(fields[9]) / 1000, int(fields[4]), int(fields[8]))
+    counts = [*map(int, fields), 0]  # Linux before 4.18 counts no discards.
+    return IoCounters(counts[0], counts[3] / 1000, counts[9] / 1000, counts[4], counts[8], counts[11])
 
 
 def disk_of(device: int, sysfs: Path = Path("/sys")) -> str:

@@ -85,9 +85,13 @@ class MachineProbe:
         return Delay(seconds, self._identify(self._device), is_hung=seconds >= hung_seconds)
 
     def _has_stopped(self) -> bool:
-        """Return whether the drive has lately completed no request. ZFS, Btrfs and NFS have no such counters."""
-        totals = [each.reads + each.writes for _, each in self._counters.copy()]
-        return len(totals) == _COUNTER_SAMPLES and totals[0] == totals[-1]
+        """Return whether the drive has requests, and has lately completed none.
+
+        A file system that is frozen for a snapshot sends it none. ZFS, Btrfs and NFS have no such counters.
+        """
+        counters = [each for _, each in self._counters.copy()]
+        totals = {each.reads + each.writes + each.discards for each in counters}
+        return len(counters) == _COUNTER_SAMPLES and len(totals) == 1 and counters[-1].in_flight > 0
 
     def _is_overloaded(self) -> bool:
         """Return whether load explains a slow flush, which waits for the drive's other requests and for CPU time."""

@@ -52,7 +52,9 @@ class SimulatedMachine:
         monkeypatch.setattr(
             machine,
             "io_counters",
-            lambda _: IoCounters(int(self.now * requests_per_second), 0, self.now * self.drive_utilization),
+            lambda _: IoCounters(
+                int(self.now * requests_per_second), 0, self.now * self.drive_utilization, in_flight=1
+            ),
         )
         monkeypatch.setattr(machine, "_read", self._read)
         self.probe = machine.MachineProbe(layout)
@@ -134,6 +136,26 @@ def test_the_more_a_drive_completes_the_longer_it_may_stall_before_it_counts_as_
     monkeypatch.setattr(machine.os, "write", stall)
     simulated.probe.measure_flush()
     assert (reported[0].seconds, reported[0].is_hung) == (stall_seconds, is_hung)
+
+
+@pytest.mark.parametrize("cause", ["fstrim", "fsfreeze"])
+def test_maintenance_of_a_working_drive_is_no_quick_hang(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cause: str
+) -> None:
+    simulated, reported, is_trimming = SimulatedMachine(tmp_path, monkeypatch), [], int(cause == "fstrim")
+    monkeypatch.setattr(
+        machine,
+        "io_counters",
+        lambda _: IoCounters(0, 0, 0, in_flight=is_trimming, discards=int(simulated.now) * is_trimming),
+    )
+
+    def stall(*_: object) -> None:
+        simulated.run(6)
+        reported.append(simulated.probe.flush)
+
+    monkeypatch.setattr(machine.os, "write", stall)
+    simulated.probe.measure_flush()
+    assert (reported[0].seconds, reported[0].is_hung) == (6, False)
 
 
 def test_the_work_of_the_probe_is_no_scheduling_delay(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
