@@ -12,6 +12,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from prometheus_client import REGISTRY
 
 from dataplane.contracts.storage import BlobRecord, ErasureProfile, Peer
 from dataplane.crypto.envelope import Envelope
@@ -272,9 +273,10 @@ async def test_a_distant_read_goes_far_ahead_within_its_memory_limit(
     blob = (await cluster.write(2 * MIB, segment_bytes=MIB // 16)).blob
     memory = BatchMemory(limit * blob.segment_bytes * 4 // 3)
     reader = ShardReader(cluster.region.transport, Envelope(RING), cluster.reader.settings, batch_memory=memory)
+    before = REGISTRY.get_sample_value("anvil_blob_segments_reading")
     async with aclosing(reader.read(blob, 0, blob.size)) as pieces:
-        peak_bytes = max([reader.read_ahead.memory.used_bytes async for _ in pieces])
-    assert least <= peak_bytes // blob.segment_bytes <= limit
+        peak_segments = max([REGISTRY.get_sample_value("anvil_blob_segments_reading") - before async for _ in pieces])
+    assert least <= peak_segments <= limit
     assert reader.read_ahead.memory.used_bytes == 0
 
 
