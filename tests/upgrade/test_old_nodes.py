@@ -20,7 +20,7 @@ MIGRATIONS = "SELECT count(*) FROM django_migrations"
 def test_an_old_node_prevents_the_migration_and_is_refused_after_it(tmp_path: Path) -> None:
     version = os.environ.get("UPGRADE_FROM") or releases()[-2]
     if releases()[-1].startswith(version):
-        pytest.skip("The last release runs beside this version.")
+        pytest.skip("This test runs only for the releases before the last, which runs beside this version.")
     released, body = software_or_skip(version), os.urandom(300_000)
     with running_cluster(tmp_path, nodes=2, isolated=False, software=released) as cluster:
         first, last = cluster.members

@@ -26,6 +26,11 @@ def sign_in(console: str, credentials: dict[str, str]) -> tuple[str, str]:
         return token, str(browser.cookies["anvil_session"])
 
 
+def statuses(console: str, token: str, cookie: str) -> list[int]:
+    proofs = {"Authorization": f"Token {token}"}, {"Cookie": f"anvil_session={cookie}"}
+    return [requests.get(f"{console}/api/v1/tenants/", headers=proof, timeout=60).status_code for proof in proofs]
+
+
 def files_with(secret: str, folders: list[Path]) -> list[str]:
     found = subprocess.run(["grep", "-rlsF", secret, *folders], capture_output=True, text=True, check=False)
     return found.stdout.splitlines()
@@ -45,10 +50,12 @@ def test_no_mirror_keeps_a_token_or_session_after_the_upgrade(tmp_path: Path) ->
         node.stop()
 
         node.start()
-        new = sign_in(console, node.credentials)
         wait_until(lambda: not any(files_with(each, mirrors) for each in plain), "mirrors are renewed", pause_seconds=2)
         assert requests.get(hooks, headers=header, timeout=60).json()["results"][0]["url"] == hook["url"]
+        assert statuses(console, *old) == [200, 200]
+
+        # A sign-in strengthens the password's hash, with which Django ends the person's other sessions.
+        new = sign_in(console, node.credentials)
         assert not any(files_with(secret, [tmp_path]) for secret in new)
-        for token, cookie in (old, new):
-            for proof in ({"Authorization": f"Token {token}"}, {"Cookie": f"anvil_session={cookie}"}):
-                assert requests.get(f"{console}/api/v1/tenants/", headers=proof, timeout=60).status_code == 200
+        assert statuses(console, *new) == [200, 200]
+        assert statuses(console, *old) == [200, 401]
