@@ -99,6 +99,13 @@ class _Chromium(webdriver.Chrome):
         super().get(url)
         page_wait(self).until(lambda _: self.execute_script("return document.readyState") == "complete")
 
+    def refresh(self) -> None:
+        """Load the page again. ChromeDriver can return before it has, as when the page objects to being left."""
+        began = self.execute_script("return performance.timeOrigin")
+        super().refresh()
+        is_reloaded = "return performance.timeOrigin !== arguments[0] && document.readyState === 'complete'"
+        page_wait(self).until(lambda _: self.execute_script(is_reloaded, began))
+
 
 def _start(width_name: str, profile: Path) -> WebDriver:
     program, driver = shutil.which("chromium"), shutil.which("chromedriver")
