@@ -130,16 +130,21 @@ test_cluster.__test__ = False  # type: ignore[attr-defined] # the name is not a 
 @contextmanager
 def django_connected_to(databases: Databases) -> Iterator[None]:
     """Points Django's two aliases of this process at `databases` for the duration."""
+    from django.contrib.contenttypes.models import ContentType
     from django.db import connections
+
+    def disconnect() -> None:
+        connections.close_all()
+        ContentType.objects.clear_cache()  # Each database gives the models its own IDs.
 
     urls = {"default": databases.global_url, "regional": databases.regional_url}
     before = {alias: dict(connections.settings[alias]) for alias in urls}
-    connections.close_all()
+    disconnect()
     try:
         for alias, url in urls.items():
             connections.settings[alias].update(django_database(url))
         yield
     finally:
-        connections.close_all()
+        disconnect()
         for alias, settings in before.items():
             connections.settings[alias].update(settings)
