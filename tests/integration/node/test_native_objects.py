@@ -56,7 +56,7 @@ def _messages(key: str, data: bytes, **header: Any) -> Iterator[objects_pb2.PutO
 
 
 def test_both_apis_have_the_same_objects_and_permissions(start_node: StartNode) -> None:
-    node = start_node("data")
+    node = start_node("data", {"WORKERS": "1"})  # Another worker may take a second to follow a new policy.
     node.wait_ready()
     s3 = node.s3()
     with grpc.insecure_channel(node.description["api_address"]) as channel:
