@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from functools import partial
 from typing import Any
 
 from tests.support.s3_node import App
@@ -42,13 +43,20 @@ def hits(app: App, bucket: str, text: str, *, prefix: str = "", **query: Any) ->
     token: str | None = ""
     while token is not None:
         body = json.dumps({"text": text, "fresh": True, **query, "token": token}).encode()
-        reply = app.raw("POST", f"/{bucket}", f"search&prefix={prefix}", body=body)
-        assert reply.status == 200, reply.body
-        page = json.loads(reply.body)
+        page = wait_until(partial(_page, app, bucket, prefix, body), "the text index has caught up")
         assert len(page["hits"]) <= query.get("limit", 100)
         found += page["hits"]
         token = page["next_token"]
     return found
+
+
+def _page(app: App, bucket: str, prefix: str, query: bytes) -> Any:
+    """Return None while the node asks to try again. Indexing has a low priority, so a busy machine delays it."""
+    reply = app.raw("POST", f"/{bucket}", f"search&prefix={prefix}", body=query)
+    if reply.status == 503 and b" s behind" in reply.body:
+        return None
+    assert reply.status == 200, reply.body
+    return json.loads(reply.body)
 
 
 def keys(*arguments: Any, **query: Any) -> set[str]:
