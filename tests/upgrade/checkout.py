@@ -42,7 +42,7 @@ def from_version() -> str:
 
 
 def only_for_last_release() -> pytest.MarkDecorator:
-    """Mark tests of a rollback or of mixed versions, which only the last release supports."""
+    """Mark tests of a rollback or of mixed versions, which only the last release supports, and those that use none."""
     return only_for_release(releases()[-1])
 
 

@@ -10,6 +10,9 @@ import pytest
 from anvil_durability.databases.initial_schema import dump_path, load_initial_schema
 from anvil_site.generate_schema import dump, run_migrations
 from tests.support.postgres import test_cluster
+from tests.upgrade.checkout import only_for_last_release
+
+pytestmark = only_for_last_release()
 
 RELATIONS = """
     SELECT regexp_replace(relname, '\\d{8}', 'DAY'), relkind, reloptions, attname, atttypid::regtype::text, attstorage

@@ -20,8 +20,9 @@ from tests.support.manual.blocks import shell_block
 from tests.support.metadata import rows
 from tests.support.node_process import PRESENT, READY_SECONDS, is_alive, node_environment
 from tests.support.waiting import wait_until
+from tests.upgrade.checkout import only_for_last_release
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1200), only_for_last_release()]
 
 INDEX = {"vectorBucketName": "media", "indexName": "points"}
 

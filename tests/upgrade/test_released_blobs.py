@@ -9,11 +9,12 @@ import pytest
 from tests.support.crashes.crash_load import content
 from tests.support.crashes.drive_node import drive_node
 from tests.support.metadata import rows
-from tests.upgrade.checkout import software_or_skip
-
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
+from tests.upgrade.checkout import only_for_release, software_or_skip
 
 WITHOUT_CHUNKS = "63a1bf0a535670807a95f0ba054bfbe9e9799d75"
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800), only_for_release(WITHOUT_CHUNKS)]
+
 BODIES = {key: content(key, (2 << 20) + 70_001) for key in ("released", "chunked")}
 
 
