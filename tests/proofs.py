@@ -59,6 +59,7 @@ PROOFS = {
     "power-loss": Proof(
         "Cut a node's power at each fail point, on ext4 and XFS",
         _pytest("model/power_loss", "model/database_conversions", stop_early=True),
+        {"EACH_POINT": "twice"},
     ),
     "speed": Proof("Require the README's ratios to MinIO, on a quiet machine", _pytest("performance/speed")),
     "growth": Proof("Count statements and rows beside ten times as many tenants", _pytest("performance/growth")),
