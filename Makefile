@@ -326,8 +326,14 @@ proof: $(DEV_STAMP) $(PROOF_TOOLS) ## Run a proof: make proof NAME=model; withou
 
 # --- Packages -----------------------------------------------------------------------------------------------------
 
+# Steps run side by side, so all their tools are installed first. Helm is among those for the containers.
+.PHONY: checklist
+checklist: $(DEV_STAMP) test-tools other-postgres container-tools ## Test a commit for a release, and build its artifacts into dist/ (as root): ARGS="--help"
+	@PATH="$$PATH:$(CURDIR)/$(CONTAINER_TOOLS)/bin" $(BIN)/python -m deploy.release.checklist $(ARGS)
+
+# Build all artifacts into dist/ with checksums, and try each (as root): ARGS="--help"
 .PHONY: release
-release: $(DEV_STAMP) ## Build all artifacts into dist/ with checksums, and try each (as root): ARGS="--help"
+release: $(DEV_STAMP)
 	@$(BIN)/python -m deploy.release $(ARGS)
 
 .PHONY: deb

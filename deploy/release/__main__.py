@@ -13,8 +13,13 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_site import __version__
-from deploy.release.deployment_packages import prove_containers, release_chart, release_deb, release_image
-from deploy.release.processes import succeeds
+from deploy.release.deployment_packages import (
+    missing_requirement,
+    prove_containers,
+    release_chart,
+    release_deb,
+    release_image,
+)
 from deploy.release.python_packages import release_python
 from deploy.release.source import ReleaseError, check_checkout, export
 from deploy.release.versions import ROOT, outdated_copies
@@ -28,19 +33,6 @@ STEPS = {
 }
 """Each step writes its artifacts to the output directory, and returns a description of how it tried them."""
 DIST = ROOT / "dist"
-CGROUP_V1 = Path("/sys/fs/cgroup/memory")
-
-
-def missing_requirement(step: str) -> str | None:
-    if step == "chart" and not shutil.which("helm"):
-        return "helm"
-    if step == "deb" and not (shutil.which("dpkg-deb") and os.geteuid() == 0):
-        return "root on Debian or Ubuntu"
-    if step == "image" and not (shutil.which("docker") and succeeds("docker", "info")):
-        return "a running Docker engine"
-    if step == "containers" and not (shutil.which("podman") and os.geteuid() == 0 and CGROUP_V1.is_dir()):
-        return "root, control groups of version 1, and the programs that `make container-tools` names"
-    return None
 
 
 def check_preconditions(steps: Sequence[str], tag: str | None) -> None:

@@ -46,8 +46,12 @@ def check_checkout(root: Path, version: str, tag: str | None) -> None:
         raise ReleaseError(f"The tag {tag} does not exist. Create or fetch it, or build without a tag.")
 
 
+def head_commit(root: Path) -> str:
+    return _git(root, "rev-parse", "HEAD")
+
+
 def export(root: Path, version: str, work: Path) -> Source:
-    source = Source(version, _git(root, "rev-parse", "HEAD"), work / "source.tar", work / "source")
+    source = Source(version, head_commit(root), work / "source.tar", work / "source")
     _git(root, "-c", "tar.umask=022", "archive", f"--output={source.archive}", source.commit)
     source.directory.mkdir()
     subprocess.run(["tar", "--extract", "--file", source.archive, "--directory", source.directory], check=True)

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 from benchmarks.__main__ import benchmarks
+from deploy.release.checklist import all_steps
 from docs.generator.__main__ import pages
 from tests.proofs import PROOFS
 from tests.tidy import repository
@@ -89,11 +90,13 @@ def words_in_code(path: str, heading: str) -> set[str]:
 
 def test_the_release_checklist_has_every_proof_that_the_readme_cites() -> None:
     cited = words_in_code("README.md", "What has been tested")
-    listed = words_in_code("docs/develop/layout.md", "Make a release")
+    listed = {step.name for step in all_steps(Path())}
     assert cited, "The README's section on tests names no proof, or has another heading."
     assert not cited - PROOFS.keys(), "The README cites proofs that tests/proofs.py does not have."
     cited |= PROOFS.keys() & set(re.findall(r"`(?:make proof NAME=)?([\w-]+)`", repository.text(Path("README.md"))))
-    assert not cited - listed, "Add these proofs to the checklist in docs/develop/layout.md."
+    assert not cited - listed, "Add these proofs to deploy/release/checklist.py."
+    named = {word.removeprefix("NAME=") for step in all_steps(Path()) for word in step.command if "NAME=" in word}
+    assert not named - PROOFS.keys(), "The checklist has proofs that tests/proofs.py does not have."
 
 
 def test_pages_that_the_source_names_exist() -> None:
