@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import argparse
 import os
-import secrets
 import shutil
 import sys
 import tempfile
@@ -27,6 +26,7 @@ from tests.support.cluster.distant_regions import why_no_regions
 from tests.support.crashes.crashable_drive import FILE_SYSTEMS
 from tests.support.crashes.termination import termination_as_interrupt
 from tests.support.crashes.volatile_drive import why_not_volatile
+from tests.support.seeds import further_seeds
 from tests.support.temporary_files import fastest_directory
 
 
@@ -138,9 +138,9 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as directory:
         if reason := why_no_regions() if arguments.on == "regions" else why_not_volatile(Path(directory)):
             sys.exit(f"The model test cannot run here: {reason}.")
-    began, passed = time.monotonic(), 0
+    began, passed, seeds = time.monotonic(), 0, further_seeds()
     while not passed or time.monotonic() - began < arguments.minutes * 60:
-        seed = arguments.seed or secrets.token_hex(4)
+        seed = arguments.seed or next(seeds)
         setup = arguments.on or FILE_SYSTEMS[0 if arguments.steps else sum(seed.encode()) % len(FILE_SYSTEMS)]
         if setup == "regions":
             steps = arguments.steps or regions.draw_steps(seed)

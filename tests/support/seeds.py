@@ -7,9 +7,10 @@ of its threads and processes.
 from __future__ import annotations
 
 import os
+import random
 import secrets
 import shlex
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 
 import pytest
 
@@ -21,6 +22,13 @@ def run_seed() -> str:
     if not os.environ.get(SEED_VARIABLE):
         os.environ[SEED_VARIABLE] = secrets.token_hex(4)
     return os.environ[SEED_VARIABLE]
+
+
+def further_seeds() -> Iterator[str]:
+    """Yield the seeds of a proof's histories without end. They follow from the seed of the run."""
+    chance = random.Random(run_seed())
+    while True:
+        yield chance.randbytes(4).hex()
 
 
 def repeat_command(item: pytest.Item) -> str:

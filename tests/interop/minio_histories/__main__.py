@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import secrets
 import shutil
 import sys
 import tempfile
@@ -13,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.interop.minio_histories.history import MoveHistory
+from tests.support.seeds import further_seeds
 from tests.support.temporary_files import fastest_directory
 
 _COMMAND = "make proof NAME=minio-histories"
@@ -20,9 +20,10 @@ _COMMAND = "make proof NAME=minio-histories"
 
 def _fresh_seeds(minutes: float) -> Iterator[str]:
     end = time.monotonic() + 60 * minutes
-    yield secrets.token_hex(4)
-    while time.monotonic() < end:
-        yield secrets.token_hex(4)
+    for seed in further_seeds():
+        yield seed
+        if time.monotonic() >= end:
+            return
 
 
 def _passes(seed: str, *, reader_only: bool) -> bool:
