@@ -14,15 +14,15 @@ from pathlib import Path
 
 from anvil_site import __version__
 from deploy.release.deployment_packages import (
-    missing_requirement,
     prove_containers,
     release_chart,
     release_deb,
     release_image,
 )
+from deploy.release.preconditions import DIST, check_preconditions
 from deploy.release.python_packages import release_python
-from deploy.release.source import ReleaseError, check_checkout, export
-from deploy.release.versions import ROOT, outdated_copies
+from deploy.release.source import ReleaseError, export
+from deploy.release.versions import ROOT
 
 STEPS = {
     "chart": release_chart,
@@ -32,26 +32,6 @@ STEPS = {
     "containers": prove_containers,
 }
 """Each step writes its artifacts to the output directory, and returns a description of how it tried them."""
-DIST = ROOT / "dist"
-
-
-def check_preconditions(steps: Sequence[str], tag: str | None) -> None:
-    check_checkout(ROOT, __version__, tag)
-    if outdated := outdated_copies():
-        raise ReleaseError(f"The version in {', '.join(outdated)} is not {__version__}. Run `make version`.")
-    if f"## {__version__}" not in (ROOT / "CHANGELOG.md").read_text().splitlines():
-        raise ReleaseError(f"CHANGELOG.md has no section for {__version__}. Add it.")
-    if DIST.exists() and any(DIST.iterdir()):
-        raise ReleaseError(f"{DIST} is not empty. Move or remove its files.")
-    if not steps:
-        raise ReleaseError("--without excludes every artifact. Keep at least one.")
-    problems = [
-        f'The step "{step}" needs {requirement}. Provide that, or omit the step with ARGS="--without {step}".'
-        for step in steps
-        if (requirement := missing_requirement(step))
-    ]
-    if problems:
-        raise ReleaseError("\n".join(problems))
 
 
 def write_checksums(directory: Path) -> None:

@@ -9,16 +9,23 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_site import __version__
-from deploy.release.deployment_packages import missing_requirement
-from deploy.release.source import ReleaseError, check_checkout, head_commit
+from deploy.release.preconditions import DIST, check_releasable, missing_requirement
+from deploy.release.processes import succeeds
+from deploy.release.source import ReleaseError, check_checkout, head_commit, modification_times
 from deploy.release.step_runner import ALONE, Step, StepRunner
 from deploy.release.versions import ROOT
+from tests.proofs import PROOFS
 
 RESULTS = ROOT / ".cache" / "checklist"
 S3TESTS = Path(os.environ.get("S3TESTS", "../s3-tests"))
 _WAITING = 0.5
 """The cores of a step that mostly waits. One such step runs beside those that fill the machine."""
-_RELEASE_STEPS = {"artifacts": ("chart", "deb", "image"), "containers": ("containers",)}
+_IGNORED_VARIABLES = {
+    *("ARGS", "MAKEFLAGS", "MAKELEVEL", "MFLAGS"),
+    *("FROM", "PARTS", "PYTEST_ADDOPTS", "REVISION", "SLICE", "UPGRADE_FROM", "UPGRADE_STORES"),
+    *(variable for proof in PROOFS.values() for variable in proof.defaults),
+}
+"""These would change what a step tests. `make` exports those of its command line, too."""
 
 
 def _proof(name: str, *variables: str, cores: float = 1) -> Step:
@@ -35,7 +42,7 @@ def all_steps(results: Path) -> list[Step]:
         _proof("containers"),
         _proof("power-loss", "EACH_POINT=once"),
         _proof("drive", "ARGS=-k 4+2"),
-        Step("artifacts", ("make", "release", "ARGS=--without containers")),
+        _artifacts(results),
         *(Step(f"upgrade-{release}", ("make", "upgrade", f"FROM={release}")) for release in releases),
         _proof("crash"),
         _proof("model"),
@@ -50,7 +57,8 @@ def all_steps(results: Path) -> list[Step]:
 
 def check_requirements(names: Sequence[str]) -> None:
     """Refuse at once what would otherwise fail after hours."""
-    missing = [(name, missing_requirement(part)) for name in names for part in _RELEASE_STEPS.get(name, ())]
+    parts = [*(("artifacts", part) for part in ("chart", "deb", "image")), ("containers", "containers")]
+    missing = [(name, missing_requirement(part)) for name, part in parts if name in names]
     if "conformance" in names and not (S3TESTS / "s3tests").is_dir():
         missing.append(("conformance", f"a checkout of ceph/s3-tests in {S3TESTS}, or in the folder S3TESTS=..."))
     problems = [f'The step "{name}" needs {requirement}.' for name, requirement in missing if requirement]
@@ -58,6 +66,26 @@ def check_requirements(names: Sequence[str]) -> None:
         problems.append("The checklist needs root, because it simulates machines and drives.")
     if problems:
         raise ReleaseError("\n".join(problems))
+    if "artifacts" in names:
+        check_releasable(None)
+
+
+def _artifacts(results: Path) -> Step:
+    """Return the step that builds the artifacts. It keeps a copy of their checksums with its result."""
+    script = 'make release ARGS="--without containers" && cp dist/SHA256SUMS "$0"'
+    return Step("artifacts", ("sh", "-c", script, str(results)))
+
+
+def check_artifacts(runner: StepRunner, results: Path) -> None:
+    """Refuse to vouch for a `dist/` that no longer has what the step has built."""
+    step = _artifacts(results)
+    if (result := runner.result(step)) is None or result.status:
+        return
+    if not succeeds("env", f"--chdir={DIST}", "sha256sum", "--check", results / "SHA256SUMS"):
+        raise ReleaseError(
+            f"{DIST} no longer has the artifacts of this commit. To build them again, empty it and delete "
+            f"{runner.result_file(step)}."
+        )
 
 
 def report(runner: StepRunner, steps: Sequence[Step]) -> str:
@@ -79,17 +107,22 @@ def main() -> None:
     parser.add_argument("names", nargs="*", choices=[step.name for step in steps], help="run only these steps")
     names = parser.parse_args().names
     chosen = [step for step in steps if not names or step.name in names]
-    runner = StepRunner(ROOT, results, (os.process_cpu_count() or 1) + _WAITING)
+    environment = {name: value for name, value in os.environ.items() if name not in _IGNORED_VARIABLES}
+    environment["TEST_SEED"] = commit[:8]  # A second run must not hide a failure behind a new seed.
+    runner = StepRunner(ROOT, results, (os.process_cpu_count() or 1) + _WAITING, environment)
 
     def check_source() -> None:
         check_checkout(ROOT, __version__, None)
-        if head_commit(ROOT) != commit:
-            raise ReleaseError(f"The checkout has left the commit {commit}. Run the checklist again.")
+        if head_commit(ROOT) != commit or modification_times(ROOT) != written:
+            raise ReleaseError(
+                f"The files of {commit} have changed during the run. Run the checklist again."
+            )
 
-    os.environ.setdefault("TEST_SEED", commit[:8])  # A second run must not hide a failure behind a new seed.
     try:
-        check_source()
+        check_checkout(ROOT, __version__, None)
+        written = modification_times(ROOT)
         check_requirements([step.name for step in chosen if runner.result(step) is None])
+        check_artifacts(runner, results)
         runner.run(chosen, check_source)
     except ReleaseError as error:
         sys.exit(f"make checklist: {error}")

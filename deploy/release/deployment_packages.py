@@ -16,19 +16,6 @@ from deploy.release.versions import ROOT
 
 IMAGE_TARGETS = {"anvil-image": "", "anvil-slim-image": "slim"}
 """The Dockerfile's target for each artifact."""
-CGROUP_V1 = Path("/sys/fs/cgroup/memory")
-
-
-def missing_requirement(step: str) -> str | None:
-    if step == "chart" and not shutil.which("helm"):
-        return "helm"
-    if step == "deb" and not (shutil.which("dpkg-deb") and os.geteuid() == 0):
-        return "root on Debian or Ubuntu"
-    if step == "image" and not (shutil.which("docker") and succeeds("docker", "info")):
-        return "a running Docker engine"
-    if step == "containers" and not (shutil.which("podman") and os.geteuid() == 0 and CGROUP_V1.is_dir()):
-        return "root, control groups of version 1, and the programs that `make container-tools` names"
-    return None
 
 
 def release_chart(source: Source, work: Path, output: Path) -> str:

@@ -50,6 +50,11 @@ def head_commit(root: Path) -> str:
     return _git(root, "rev-parse", "HEAD")
 
 
+def modification_times(root: Path) -> dict[str, int]:
+    """Return when each tracked file was written, which also shows a change that has been undone."""
+    return {name: (root / name).lstat().st_mtime_ns for name in _git(root, "ls-files", "-z").split("\0") if name}
+
+
 def export(root: Path, version: str, work: Path) -> Source:
     source = Source(version, head_commit(root), work / "source.tar", work / "source")
     _git(root, "-c", "tar.umask=022", "archive", f"--output={source.archive}", source.commit)

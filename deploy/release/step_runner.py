@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import json
 import math
-import os
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from deploy.release.source import ReleaseError
+
 ALONE = math.inf
 """The cores of a step that measures time, and therefore shares the machine with no other."""
-_MAKE_VARIABLES = ("MAKEFLAGS", "MAKELEVEL", "MFLAGS", "ARGS")
-"""Through these, the arguments of the outer `make` would reach each step."""
 
 
 @dataclass(frozen=True)
@@ -38,8 +37,9 @@ class Result(NamedTuple):
 class StepRunner:
     """Runs commands in `root`. `results` receives the log and the result of each."""
 
-    def __init__(self, root: Path, results: Path, cores: float) -> None:
+    def __init__(self, root: Path, results: Path, cores: float, environment: Mapping[str, str]) -> None:
         self._root = root
+        self._environment = environment
         self._results = results
         self._cores = cores
 
@@ -70,15 +70,18 @@ class StepRunner:
                         print(f"{time.strftime('%H:%M')} {step.name}: started, see {self.log(step)}", flush=True)
                         running[threads.submit(self._execute, step)] = step
                 for future in wait(running, return_when=FIRST_COMPLETED).done:
-                    check_source()
+                    try:
+                        check_source()
+                    except ReleaseError as error:
+                        print(f"{error}\nWaiting for the running steps. Ctrl-C ends them.", flush=True)
+                        raise
                     self._record(running.pop(future), future.result())
 
     def _execute(self, step: Step) -> Result:
-        environment = {name: value for name, value in os.environ.items() if name not in _MAKE_VARIABLES}
         began = time.monotonic()
         with self.log(step).open("wb") as log:
             status = subprocess.call(
-                step.command, cwd=self._root, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                step.command, cwd=self._root, env=self._environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
         return Result(status, time.monotonic() - began)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -10,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from deploy.release.step_runner import ALONE, Step, StepRunner
+from deploy.release.versions import ROOT
 from tests.support.git_repository import git
 from tests.unit.deploy.test_release import checkout
 
@@ -29,7 +31,7 @@ def test_steps_share_the_cores_unless_they_must_be_alone(tmp_path: Path) -> None
         shell_step("reader", "cat pipe; touch read"),
         shell_step("third", "test -e written -o -e read; touch third"),
     ]
-    runner = StepRunner(tmp_path, tmp_path / "results", cores=2)
+    runner = StepRunner(tmp_path, tmp_path / "results", 2, os.environ)
     runner.run(steps, lambda: None)
     assert [str(runner.result(step)) for step in steps] == ["passed in 0 min"] * 4
     assert runner.log(steps[2]).read_text() == "word\n"
@@ -37,13 +39,17 @@ def test_steps_share_the_cores_unless_they_must_be_alone(tmp_path: Path) -> None
 
 def run_checklist(checkout: Path, recipe: str, *names: str) -> subprocess.CompletedProcess[str]:
     """Run the checklist as `make` does, in a repository whose proofs run `recipe`."""
-    (checkout / "Makefile").write_text(f"proof:\n\t@echo $(NAME) $(ARGS) >> ../calls; {recipe}\n")
+    (checkout / "Makefile").write_text(f"proof release:\n\t@echo $(NAME) $(ARGS) $(ROUNDS) >> ../calls; {recipe}\n")
     (checkout / "tests/upgrade").mkdir(parents=True, exist_ok=True)
     (checkout / "tests/upgrade/releases.txt").touch()
+    shutil.copy(ROOT / "tests/proofs.py", checkout / "tests")
     if git(checkout, "status", "--porcelain"):
         git(checkout, "add", ".")
         git(checkout, "commit", "--quiet", "--message", "Change the proofs")
-    environment = {"PATH": os.environ["PATH"], "ARGS": "outer", "MAKEFLAGS": "ARGS=outer"}
+    (programs := checkout.with_name("bin")).mkdir(exist_ok=True)
+    for name in ("docker", "dpkg-deb", "helm"):
+        shutil.copy("/bin/true", programs / name)
+    environment = {"PATH": f"{programs}:{os.environ['PATH']}", "ARGS": "x", "MAKEFLAGS": "ARGS=x", "ROUNDS": "1"}
     command = [sys.executable, "-m", "deploy.release.checklist", *names]
     return subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True, check=False)
 
@@ -64,12 +70,24 @@ def test_a_second_run_continues_and_a_failure_lasts_until_the_next_commit(checko
 
 
 @as_root
-def test_no_result_counts_after_the_files_have_changed(checkout: Path) -> None:
-    result = run_checklist(checkout, "echo changed >> CHANGELOG.md", "crash")
-    assert (result.returncode, "uncommitted changes" in result.stderr) == (1, True)
+@pytest.mark.parametrize("then", ["true", "git checkout CHANGELOG.md"], ids=["kept", "undone"])
+def test_no_result_counts_after_the_files_have_changed(checkout: Path, then: str) -> None:
+    recipe = f"echo changed >> CHANGELOG.md; {then}"
+    result = run_checklist(checkout, recipe, "crash")
+    assert (result.returncode, "change" in result.stderr) == (1, True)
     git(checkout, "checkout", "CHANGELOG.md")
-    run_checklist(checkout, "echo changed >> CHANGELOG.md", "crash")
+    run_checklist(checkout, recipe, "crash")
     assert calls(checkout) == ["crash", "crash"]
+
+
+@as_root
+def test_the_artifacts_must_be_those_of_the_commit(checkout: Path) -> None:
+    recipe = "mkdir dist && cd dist && echo one > package && sha256sum package > SHA256SUMS"
+    assert [run_checklist(checkout, recipe, "artifacts").returncode for _ in range(2)] == [0, 0]
+    (checkout / "dist/package").write_text("another")
+    assert "no longer has the artifacts of this commit" in run_checklist(checkout, recipe, "artifacts").stderr
+    assert "dist is not empty" in run_checklist(checkout, "true", "crash", "artifacts").stderr
+    assert calls(checkout) == ["--without containers"]
 
 
 def test_a_missing_requirement_stops_the_run_before_any_step(checkout: Path) -> None:
