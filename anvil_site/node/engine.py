@@ -104,10 +104,14 @@ class Engine:
     database_store: Path | None
     """The store that holds the node's embedded database, if it has one."""
 
+    async def require_writable_database(self) -> None:
+        """Raise `Unavailable` if an upload would be refused because the database lacks room or redundancy."""
+        await writable(self.objects).require_space()
+
     async def is_database_full(self) -> bool:
         """Return whether background work must stop adding rows, so that it leaves the database's reserve alone."""
         try:
-            await writable(self.objects).require_space()
+            await self.require_writable_database()
         except Unavailable as error:
             return isinstance(error, StorageFull)
         return False

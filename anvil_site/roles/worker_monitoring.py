@@ -60,7 +60,7 @@ async def open_monitoring(
     if node.redundancy:
         about["redundancy"] = node.redundancy
     stores = RegionStores(node.region, engine.transport, write_settings(options), frozenset(engine.own_stores.numbers))
-    cluster = ClusterHealth(readiness, stores)
+    cluster = ClusterHealth(readiness, stores, engine.require_writable_database)
     health = HealthApplication(
         readiness,
         metrics,

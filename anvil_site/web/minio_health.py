@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 from starlette.requests import Request
@@ -34,7 +35,11 @@ class RegionStores:
 class ClusterHealth:
     """Reports whether the region accepts writes, can read its objects, and could do both without this node."""
 
-    def __init__(self, readiness: Readiness, stores: RegionStores) -> None:
+    def __init__(
+        self, readiness: Readiness, stores: RegionStores, check_database: Callable[[], Awaitable[None]]
+    ) -> None:
+        """`check_database` raises an error while the state of the database refuses uploads."""
+        self._check_database = check_database
         self._readiness = readiness
         self._stores = stores
         self._writes = Readiness({"writes": self._check_writes})
@@ -61,6 +66,7 @@ class ClusterHealth:
         return readiness_response(results, failure_status=status)
 
     async def _check_writes(self) -> str:
+        await self._check_database()
         _, stripe = await choose_stores(self._stores.transport, None, self._stores.settings)
         return f"new objects are written with the profile {stripe.profile}"
 

@@ -24,7 +24,8 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   shm_size: 256m
   healthcheck:
-    test: [CMD, anvil, healthcheck]
+    # Unlike `anvil healthcheck`, this also waits until the cluster accepts uploads.
+    test: [CMD, curl, --fail, --silent, --noproxy, "*", "http://127.0.0.1:50051/minio/health/cluster"]
     start_period: 5m
   restart: unless-stopped
   # Requests in progress get DRAIN_SECONDS, and then the database stops.

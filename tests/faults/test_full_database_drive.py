@@ -32,6 +32,29 @@ def refused(call: Any, **arguments: Any) -> bool:
     return False
 
 
+def fill_into_the_reserve(drive: Path) -> Path:
+    """Return the file that takes the room."""
+    room, ballast = os.statvfs(drive), drive / "ballast"
+    with ballast.open("wb") as file:
+        os.posix_fallocate(file.fileno(), 0, room.f_bavail * room.f_frsize - 100 * MIB)
+    return ballast
+
+
+def test_the_probe_of_the_cluster_fails_while_only_the_database_refuses_uploads(tmp_path: Path) -> None:
+    with small_drive(tmp_path / "d1", mib=600), drive_node(tmp_path, 3, {"EMBEDDED_DATABASE_MIRRORS": "off"}) as node:
+        node.start()
+        node.app.s3().create_bucket(Bucket="bucket")
+
+        def statuses() -> tuple[int, int, int]:
+            ready, cluster = (node.life.get(path)[0] for path in ("/ready", "/minio/health/cluster"))
+            return ready, cluster, node.app.raw("PUT", "/bucket/key", body=b"small").status
+
+        ballast = fill_into_the_reserve(tmp_path / "d1")
+        wait_until(lambda: statuses() == (200, 503, 507), "the probe fails with the uploads")
+        ballast.unlink()
+        wait_until(lambda: statuses() == (200, 200, 200), "both work again")
+
+
 def test_a_full_drive_takes_no_object_however_small_and_lets_them_go(tmp_path: Path) -> None:
     drive = tmp_path / "d1"
     with small_drive(drive, mib=600), running_node(tmp_path, workers=1) as node:
@@ -50,10 +73,7 @@ def test_a_full_drive_takes_no_object_however_small_and_lets_them_go(tmp_path: P
         vectors.create_vector_bucket(vectorBucketName="vectors")
         index = {"vectorBucketName": "vectors", "indexName": "index"}
         vectors.create_index(**index, dataType="float32", dimension=2, distanceMetric="euclidean")
-        ballast = drive / "ballast"
-        room = os.statvfs(drive)
-        with ballast.open("wb") as file:
-            os.posix_fallocate(file.fileno(), 0, room.f_bavail * room.f_frsize - 100 * MIB)
+        ballast = fill_into_the_reserve(drive)
         wait_until(lambda: refused(s3.put_object, Key="small", Body=b"small"), "the drive is found to be full")
         assert refused(s3.put_object, Key="more", Body=bytes(MIB))
         assert refused(s3.copy_object, Key="more", CopySource="bucket/small")
