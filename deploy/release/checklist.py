@@ -39,7 +39,7 @@ def all_steps(results: Path) -> list[Step]:
     return [
         Step("ci", (".ci/run",), cores=2),
         _proof("conformance", f"S3TESTS={S3TESTS}", f"ARGS=--output {results / 's3-tests.md'}", cores=_WAITING),
-        _proof("containers"),
+        _proof("containers", cores=2),
         _proof("power-loss", "EACH_POINT=once"),
         _proof("drive", "ARGS=-k 4+2"),
         _artifacts(results),
@@ -114,9 +114,7 @@ def main() -> None:
     def check_source() -> None:
         check_checkout(ROOT, __version__, None)
         if head_commit(ROOT) != commit or modification_times(ROOT) != written:
-            raise ReleaseError(
-                f"The files of {commit} have changed during the run. Run the checklist again."
-            )
+            raise ReleaseError(f"The files of {commit} have changed during the run. Run the checklist again.")
 
     try:
         check_checkout(ROOT, __version__, None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import sys
@@ -10,8 +11,6 @@ from pathlib import Path
 
 from tests.containers.sandbox import IMAGE_STORE, ROOT, Sandbox
 
-PYTHON = "3.14"
-BASE = f"docker.io/library/python:{PYTHON}-slim-bookworm"
 TARGETS = {"latest": (), "slim": ("--target", "slim"), "minio": ("--target", "minio")}
 BUILD_SETTINGS = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pip.conf")
 """The files with which a build reaches this machine's package index. They do not become part of the image."""
@@ -19,6 +18,12 @@ BUILD_SETTINGS = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pip.conf")
 
 def full_name(tag: str) -> str:
     return f"docker.io/library/anvil:{tag}"
+
+
+def base_of(context: Path) -> tuple[str, str]:
+    """Return the name of the base image and its version of Python. Each release has its own."""
+    [(name, python)] = set(re.findall(r"(?m)^FROM (python:([\d.]+)-\S+)", (context / "Dockerfile").read_text()))
+    return f"docker.io/library/{name}", python
 
 
 def export(revision: str, target: Path) -> Path:
@@ -31,8 +36,9 @@ def export(revision: str, target: Path) -> Path:
 
 def build(sandbox: Sandbox, context: Path, tag: str) -> None:
     """Build one of the `TARGETS`, or the default target under another tag. Unchanged layers are reused."""
-    if not exists(sandbox, BASE):
-        _make_base(sandbox)
+    base, python = base_of(context)
+    if not exists(sandbox, base):
+        _make_base(sandbox, base, python)
     mounts = [f"--volume={path}:{path}:ro" for path in BUILD_SETTINGS if Path(path).exists()]
     # Only Docker's format keeps the HEALTHCHECK.
     options = ["--pull-never", "--layers", "--format=docker", "--network=host", *mounts, *TARGETS.get(tag, ())]
@@ -43,16 +49,16 @@ def exists(sandbox: Sandbox, name: str) -> bool:
     return sandbox.attempt("buildah", "inspect", "--type=image", name).returncode == 0
 
 
-def _make_base(sandbox: Sandbox) -> None:
+def _make_base(sandbox: Sandbox, base: str, python: str) -> None:
     """Like the real base, it has Python's headers, but no compiler, bytecode, documentation or package lists."""
     root = sandbox.directory / "base"
     packages = "--include=ca-certificates,netbase,tzdata"
     subprocess.run(["unshare", "--mount", "debootstrap", "--variant=minbase", packages, "bookworm", root], check=True)
     prefix = [f"--prefix={root}/opt/python", "--relocate-prefix=/opt/python", "--always-copy"]
-    source = ["--override-channels", "--channel=conda-forge", f"python={PYTHON}"]
+    source = ["--override-channels", "--channel=conda-forge", f"python={python}"]
     subprocess.run(["micromamba", "create", "--quiet", "--yes", *prefix, *source], check=True)
     (root / "opt/python/compiler_compat/ld").unlink(missing_ok=True)  # It would not find Debian's libraries.
-    (root / "usr/local/bin/python").symlink_to(f"/opt/python/bin/python{PYTHON}")
+    (root / "usr/local/bin/python").symlink_to(f"/opt/python/bin/python{python}")
     manuals = [f"usr/share/{name}/*" for name in ("doc", "info", "locale", "man")]
     for pattern in (*manuals, "opt/**/__pycache__", "var/cache/apt/*", "var/lib/apt/lists/*", "tmp/*", "dev/*"):
         for path in list(root.glob(pattern)):
@@ -70,7 +76,7 @@ def _make_base(sandbox: Sandbox) -> None:
     sandbox.run("buildah", "add", container, root, "/")
     path = "PATH=/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
     sandbox.run("buildah", "config", "--env", path, "--env", "LANG=C.UTF-8", container)
-    sandbox.run("buildah", "commit", "--rm", "--format=docker", container, BASE)
+    sandbox.run("buildah", "commit", "--rm", "--format=docker", container, base)
     shutil.rmtree(root)
 
 

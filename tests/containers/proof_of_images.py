@@ -21,7 +21,15 @@ from tests.containers import images
 from tests.containers.client import BUCKET, Client
 from tests.containers.sandbox import ROOT, Sandbox
 from tests.support.manual.blocks import shell_block
-from tests.support.programs.minio_volumes import ROOT_KEY, Volume, add_identities, add_objects, answers, file_states
+from tests.support.programs.minio_volumes import (
+    KMS_KEY,
+    ROOT_KEY,
+    Volume,
+    add_identities,
+    add_objects,
+    answers,
+    file_states,
+)
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
@@ -29,7 +37,13 @@ pytestmark = pytest.mark.timeout(1800)
 KEYS = ("root-user", "root-password")
 ROOT_USER = (f"--env=ROOT_USER={KEYS[0]}", f"--env=ROOT_PASSWORD={KEYS[1]}")
 MINIO_USER = (f"--env=MINIO_ROOT_USER={KEYS[0]}", f"--env=MINIO_ROOT_PASSWORD={KEYS[1]}")
-_CPU_OF_HEALTH_CHECK = "TIMEFORMAT='%U %S'; for _ in 1 2 3 4 5 6 7 8 9; do time anvil healthcheck >/dev/null; done 2>&1"
+_CPU_IN_TURNS = """
+    TIMEFORMAT='%U %S'
+    for _ in 1 2 3 4 5 6 7 8 9; do time anvil healthcheck >/dev/null; time python -c pass; done 2>&1
+"""
+_DETECT_ENCODING = (
+    'import chardet; print(chardet.detect(("Это обычный текст на русском языке. " * 9).encode("koi8-r"))["encoding"])'
+)
 
 
 class Container:
@@ -58,11 +72,11 @@ class Container:
         return self._sandbox.attempt("podman", "healthcheck", "run", self.id).returncode == 0
 
     def require_cheap_health_check(self) -> None:
-        seconds = statistics.median(
-            sum(map(float, line.split())) for line in self.output(_CPU_OF_HEALTH_CHECK).splitlines()
-        )
-        print(f"The health check takes {seconds * 1000:.0f} ms of CPU time.")
-        assert seconds <= 0.05
+        """Compare it with the start of Python, because a busy machine doubles the CPU time of both."""
+        times = [sum(map(float, line.split())) for line in self.output(_CPU_IN_TURNS).splitlines()]
+        check, start = statistics.median(times[::2]), statistics.median(times[1::2])
+        print(f"The health check takes {check * 1000:.0f} ms of CPU time, and Python alone {start * 1000:.0f} ms.")
+        assert check <= 4 * start
 
 
 @contextmanager
@@ -94,7 +108,8 @@ def test_the_default_image_with_any_account_and_no_privileges(sandbox: Sandbox) 
 
 
 def test_the_slim_image_within_small_limits(sandbox: Sandbox) -> None:
-    size, base = map(int, sandbox.run("podman", "inspect", "--format={{.Size}}", "anvil:slim", images.BASE).split())
+    compared = ("anvil:slim", images.base_of(ROOT)[0])
+    size, base = map(int, sandbox.run("podman", "inspect", "--format={{.Size}}", *compared).split())
     print(f"The slim image adds {(size - base) / 1e6:.0f} MB to its base.")
     assert size - base <= 285e6
     limits = ("--memory=512m", "--memory-swap=512m", "--cpus=1", "--env=ADMIN_LISTEN_ADDR=0.0.0.0:50052")
@@ -102,6 +117,7 @@ def test_the_slim_image_within_small_limits(sandbox: Sandbox) -> None:
         assert container.output("cat /proc/[0-9]*/comm | grep worker").split() == ["anvil-worker-1"]
         assert "shared_buffers=32MB" in container.output("cat /proc/[0-9]*/cmdline")
         assert "use the full image" in container.output("anvil smoke")
+        assert container.output(f"python -c '{_DETECT_ENCODING}'").lower() == "koi8-r\n"
         page = container.output("curl -fsSL http://127.0.0.1:50052/admin/")
         for path in re.findall(r'"(/static/[^"]+)"', page):
             container.output(f"curl -fsS -o /dev/null http://127.0.0.1:50052{path}")
@@ -234,5 +250,7 @@ def test_a_compose_file_of_minio_keeps_its_data(sandbox: Sandbox, checkout: Path
     sandbox.run(*compose, "down", cwd=checkout)
     (checkout / "files").mkdir()
     mounts = (f"--volume={checkout}/data:/data:ro", f"--volume={checkout}/files:/files")
-    sandbox.run("podman", "run", "--rm", "--network=none", *mounts, "anvil:minio", "anvil", "export", "/data", "/files")
+    key = [f"--env={name}={value}" for name, value in KMS_KEY.items()]
+    export = ("anvil:minio", "anvil", "export", "/data", "/files")
+    sandbox.run("podman", "run", "--rm", "--network=none", *mounts, *key, *export)
     assert (checkout / "files" / "history" / "report").read_bytes() == b"latest"
