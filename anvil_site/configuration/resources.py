@@ -26,8 +26,11 @@ _IDLE_WORKER_BYTES: Final = 80 * MIB
 _BUSY_WORKER_BYTES: Final = 300 * MIB
 _UNLIMITED_SHARE: Final = 16
 """The workers of a node without a memory limit admit transfers into 1/`_UNLIMITED_SHARE` of the machine's memory."""
-SMALL_BELOW_BYTES: Final = 512 * MIB
-"""The memory limit below which a node saves memory at the cost of speed."""
+SMALL_BELOW_BYTES: Final = 640 * MIB
+"""The memory limit below which a node saves memory at the cost of speed.
+
+At full speed it takes about 430 MiB, and a command in its container another 100.
+"""
 SMALLEST_BYTES: Final = 384 * MIB
 """The memory that a small node needs under load."""
 _OTHER_PROCESSES: Final = 80

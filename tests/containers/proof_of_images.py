@@ -115,7 +115,7 @@ def test_the_slim_image_within_small_limits(sandbox: Sandbox) -> None:
     limits = ("--memory=512m", "--memory-swap=512m", "--cpus=1", "--env=ADMIN_LISTEN_ADDR=0.0.0.0:50052")
     with running(sandbox, *limits, *ROOT_USER, "anvil:slim") as container:
         assert container.output("cat /proc/[0-9]*/comm | grep worker").split() == ["anvil-worker-1"]
-        assert "shared_buffers=32MB" in container.output("cat /proc/[0-9]*/cmdline")
+        assert "shared_buffers=8MB" in container.output("cat /proc/[0-9]*/cmdline")
         assert "use the full image" in container.output("anvil smoke")
         assert container.output(f"python -c '{_DETECT_ENCODING}'").lower() == "koi8-r\n"
         page = container.output("curl -fsSL http://127.0.0.1:50052/admin/")
