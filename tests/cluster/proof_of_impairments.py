@@ -42,6 +42,7 @@ MAX_PAUSE_SECONDS = 15.0
 MAX_SLOWDOWN = 2.0
 MAX_STATUS_SECONDS = 10.0
 SETTLE_SECONDS = 20.0
+DRIVE_GIVEN_UP = "Recovering from a storage failure"
 BODY = random.Random(0).randbytes(2 << 20)
 
 pytestmark = pytest.mark.timeout(1800)
@@ -75,7 +76,7 @@ def test_one_is_impaired(load: Load, fault: faults.Impair, role: str) -> None:
     serving = affected if fault in faults.OF_LINKS else cluster.others(victim)
     names, primary_name, witness = {each.member.name for each in affected}, primary.member.name, serving[-1]
     assert retry(cluster.app(witness), "PUT", "earlier", BODY).status == 200
-    usual_seconds = median_seconds(cluster, serving)
+    usual_seconds, earlier_log = median_seconds(cluster, serving), victim.log.read_text()
     print(f"\n{time.strftime('%T')} {fault.__name__} at the {role} {victim.host.name}: ", end="", flush=True)
     with fault(cluster, victim):
         began = time.monotonic()
@@ -90,7 +91,10 @@ def test_one_is_impaired(load: Load, fault: faults.Impair, role: str) -> None:
         assert status.returncode == 1
         assert not any("remove" in text for text in troubles), troubles
         naming = [text for text in troubles if names <= set(text.split())]
-        if fault is faults.starved_cpu:
+        if fault is faults.slow_drive and DRIVE_GIVEN_UP in victim.log.read_text().removeprefix(earlier_log):
+            # Requests have queued up until the drive counts as hung, so the node moves its database to another.
+            assert naming, troubles
+        elif fault is faults.starved_cpu:
             # The node also misses heartbeats, so it alternates between impaired and silent.
             assert any("impaired" in text or "does not answer" in text for text in naming), troubles
         else:
