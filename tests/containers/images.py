@@ -1,4 +1,4 @@
-"""Builds the images with Buildah, without a registry. Debian with conda-forge's Python stands in for the base."""
+"""Builds the images with Buildah, without a registry. Debian with a Python stands in for the base."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from tests.containers.sandbox import IMAGE_STORE, ROOT, Sandbox
 TARGETS = {"latest": (), "slim": ("--target", "slim"), "minio": ("--target", "minio")}
 BUILD_SETTINGS = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pip.conf")
 """The files with which a build reaches this machine's package index. They do not become part of the image."""
+_PYTHON_OF_DEBIAN = "3.11"
 
 
 def full_name(tag: str) -> str:
@@ -49,18 +50,35 @@ def exists(sandbox: Sandbox, name: str) -> bool:
     return sandbox.attempt("buildah", "inspect", "--type=image", name).returncode == 0
 
 
+def _add_headers(root: Path) -> str:
+    """Add the headers of Debian's Python, whose package would bring a compiler's libraries. Return the interpreter."""
+    subprocess.run(["apt-get", "download", f"libpython{_PYTHON_OF_DEBIAN}-dev"], cwd=root / "tmp", check=True)
+    [headers] = root.glob("tmp/*.deb")
+    content = subprocess.check_output(["dpkg", "--fsys-tarfile", headers])
+    subprocess.run(["tar", "--extract", "./usr/include"], cwd=root, input=content, check=True)
+    return f"/usr/bin/python{_PYTHON_OF_DEBIAN}"
+
+
+def _add_python(root: Path, version: str) -> str:
+    """Install conda-forge's Python, and return the interpreter."""
+    prefix = [f"--prefix={root}/opt/python", "--relocate-prefix=/opt/python", "--always-copy"]
+    source = ["--override-channels", "--channel=conda-forge", f"python={version}"]
+    subprocess.run(["micromamba", "create", "--quiet", "--yes", *prefix, *source], check=True)
+    (root / "opt/python/compiler_compat/ld").unlink(missing_ok=True)  # It would not find Debian's libraries.
+    return f"/opt/python/bin/python{version}"
+
+
 def _make_base(sandbox: Sandbox, base: str, python: str) -> None:
     """Like the real base, it has Python's headers, but no compiler, bytecode, documentation or package lists."""
     root = sandbox.directory / "base"
-    packages = "--include=ca-certificates,netbase,tzdata"
+    # 0.4.0 needs `os.memfd_create`, which conda-forge's Python lacks.
+    is_debians = python == _PYTHON_OF_DEBIAN
+    packages = f"--include={'python3,python3-venv,' if is_debians else ''}ca-certificates,netbase,tzdata"
     subprocess.run(["unshare", "--mount", "debootstrap", "--variant=minbase", packages, "bookworm", root], check=True)
-    prefix = [f"--prefix={root}/opt/python", "--relocate-prefix=/opt/python", "--always-copy"]
-    source = ["--override-channels", "--channel=conda-forge", f"python={python}"]
-    subprocess.run(["micromamba", "create", "--quiet", "--yes", *prefix, *source], check=True)
-    (root / "opt/python/compiler_compat/ld").unlink(missing_ok=True)  # It would not find Debian's libraries.
-    (root / "usr/local/bin/python").symlink_to(f"/opt/python/bin/python{python}")
+    (root / "usr/local/bin/python").symlink_to(_add_headers(root) if is_debians else _add_python(root, python))
     manuals = [f"usr/share/{name}/*" for name in ("doc", "info", "locale", "man")]
-    for pattern in (*manuals, "opt/**/__pycache__", "var/cache/apt/*", "var/lib/apt/lists/*", "tmp/*", "dev/*"):
+    caches = ("opt/**/__pycache__", "usr/**/__pycache__", "var/cache/apt/*", "var/lib/apt/lists/*")
+    for pattern in (*manuals, *caches, "tmp/*", "dev/*"):
         for path in list(root.glob(pattern)):
             shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
     files = {
