@@ -74,16 +74,13 @@ class S3Client:
 
     def buckets(self) -> list[tuple[str, float]]:
         """Return the name and creation time of each bucket."""
-        try:
-            found = protocol.read_buckets(self._request("GET", "/").body)
-        except MalformedResponse as error:
-            if self.connection.endpoint.credential is not None:
-                raise
-            # Anvil answers an anonymous request for its root as a health check.
+        reply = self._request("GET", "/")
+        # Anvil answers an anonymous request for its root as a health check.
+        if self.connection.endpoint.credential is None and reply.headers.get_content_type() == "application/json":
             raise CommandFailed(
                 "listing buckets needs keys: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an alias"
-            ) from error
-        return [(name, created.timestamp()) for name, created in found]
+            )
+        return [(name, created.timestamp()) for name, created in protocol.read_buckets(reply.body)]
 
     def make_bucket(self, bucket: str, headers: Mapping[str, str] | None = None) -> None:
         region = self.connection.endpoint.region

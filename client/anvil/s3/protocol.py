@@ -321,7 +321,10 @@ def read_error(status: int, body: bytes) -> ErrorResponse:
 
 def read_buckets(body: bytes) -> list[tuple[str, datetime]]:
     """Return the name and creation time of each bucket."""
-    return [(item.findtext("Name", ""), _time(item, "CreationDate")) for item in read_document(body).iter("Bucket")]
+    root = read_document(body)
+    if root.find("Buckets") is None and root.tag != "ListAllMyBucketsResult":  # It would look like an empty store.
+        raise MalformedResponse(f"it sent <{root.tag}> instead of a list of buckets")
+    return [(item.findtext("Name", ""), _time(item, "CreationDate")) for item in root.iter("Bucket")]
 
 
 def read_objects(body: bytes) -> ObjectPage:

@@ -233,3 +233,14 @@ def test_an_alias_of_aws_follows_a_bucket_to_its_region(anvil: Anvil) -> None:
     router.redirect("photos", "eu-west-1")
     assert router.route("photos").host == "photos.s3.eu-west-1.amazonaws.com"
     assert router.route("others").host == "s3.amazonaws.com"
+
+
+@pytest.mark.parametrize("keys", [{}, NO_KEYS], ids=["signed", "anonymous"])
+@pytest.mark.parametrize("page", [b"<html><body>Welcome</body></html>", b"<html><br></html>"])
+def test_a_web_page_is_not_an_empty_list_of_buckets(
+    anvil: Anvil, aws: AwsS3, page: bytes, keys: dict[str, None]
+) -> None:
+    aws.before = lambda request: Response(200, page, {"content-type": "text/html"})
+    anvil.set(**keys)
+    result = anvil("ls")
+    assert (result.status, "check its URL" in result.errors) == (1, True), result.errors
