@@ -131,6 +131,8 @@ def inherit_node_options(command: str, environ: Mapping[str, str]) -> InheritedO
             inherited.variables |= region_variables(text)
         elif variable not in given and variable in recorded.sources:
             inherited.variables[variable] = text
+        elif variable not in given and variable != "REGION":
+            continue  # Nobody has set it. During an upgrade, the node may still have an earlier default.
         # A stopped node may start with the command's value next, but it can never change its region.
         elif text != _text(options, variable) and (is_running or variable == "REGION") and _depends(command, variable):
             conflict = _describe_conflict(variable, _text(options, variable), recorded)

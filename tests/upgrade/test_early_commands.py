@@ -20,6 +20,7 @@ def new_command(node: RunningNode, *words: str) -> subprocess.CompletedProcess[s
 def assert_refused(node: RunningNode, *words: str) -> None:
     result = new_command(node, *words)
     assert (result.returncode, "Traceback" in result.stderr) == (1, False), result.stderr
+    assert "MIN_PROFILE" not in result.stderr, "its default has changed, but nobody has set it"
     assert "the database is from an earlier version" in result.stderr.splitlines()[-1]
 
 
