@@ -196,6 +196,11 @@ def _run_management_command(arguments: Sequence[str], info: CommandInfo) -> None
     try:
         if arguments[0] in _SERVE_COMMANDS:
             load_command_class("anvil_site", arguments[0]).run_from_argv(["anvil", *arguments])
+        elif arguments[0] == MIGRATE and needs_database(arguments):
+            from anvil_site.migration_scope import django_arguments  # noqa: PLC0415
+
+            for words in django_arguments(arguments[1:]):
+                ManagementUtility(["anvil", MIGRATE, *words]).execute()
         else:
             ManagementUtility(["anvil", *arguments]).execute()
     except BrokenPipeError:
@@ -467,12 +472,12 @@ def _connect(command: str, *words: str) -> None:
     )
     from anvil_site.node.processes.running_node import is_node_running  # noqa: PLC0415
 
-    scope = migration_scope(words) if command == MIGRATE else MigrationScope.NONE
+    scope = migration_scope(words) if command == MIGRATE else None
     try:
         given = load_options(os.environ)
         layout = find_layout(given.storage_paths)
         is_served, is_new = is_node_running(layout), not is_initialized(layout.postgres)
-        options = open_databases(given, may_create=scope is not MigrationScope.NONE)
+        options = open_databases(given, may_create=scope in (MigrationScope.ALL, MigrationScope.SELECTED))
     except InvalidOptions as error:
         _exit(USAGE, error)
     except (EmbeddedPostgresError, StorageNotInitialized, StorageError) as error:
@@ -490,11 +495,11 @@ def _connect(command: str, *words: str) -> None:
     info, is_stopped = COMMAND_TABLE[command], given.embedded_database and not is_served and not guest_cluster()
     may_use_copy = info.read_only if info.works_in_cuts is None else info.works_in_cuts
     open_link(options, is_embedded=given.embedded_database, may_use_copy=may_use_copy)
-    if scope is not MigrationScope.NONE:
+    if scope is not None:
         from anvil_site.node.command_migrations import prepare_migrate  # noqa: PLC0415
 
         prepare_migrate(given, urls_by_alias(options), scope, is_stopped=is_stopped, is_new=is_new)
-    elif is_stopped and command != MIGRATE:
+    elif is_stopped:
         from anvil_site.node.command_migrations import create_or_exit  # noqa: PLC0415
 
         create_or_exit(urls_by_alias(options))

@@ -47,6 +47,8 @@ def prepare_migrate(
 
     `is_stopped` and `is_new` describe the node's own embedded database. A new one always gets all its tables.
     """
+    if scope is MigrationScope.REPORT:
+        return
     is_alone = is_stopped and not is_replicated(survey_for_command(given.storage_paths))
     try:
         if not given.embedded_database:

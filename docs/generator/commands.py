@@ -43,6 +43,18 @@ class Command:
     takes_node_options: bool = False
 
 
+_MIGRATE = Command(
+    "migrate",
+    "anvil migrate",
+    "Create or upgrade both databases, as the start of a node does.",
+    [
+        Argument(("--check",), (), is_required=False, help="change nothing, and exit with 1 if a migration is missing"),
+        Argument(("--plan",), (), is_required=False, help="only list the missing migrations"),
+    ],
+)
+"""Django's command, whose other arguments are for developers."""
+
+
 def own_commands() -> Iterator[tuple[str, BaseCommand]]:
     for name, application in sorted(get_commands().items()):
         label = application if isinstance(application, str) else type(application).__module__
@@ -107,7 +119,7 @@ def _section(command: Command, shared: Container[Argument]) -> Iterator[str]:
 
 def commands_page() -> str:
     clients = list(_client_commands(parser()))
-    commands = [*clients, *_administration_commands()]
+    commands = [*clients, *sorted([*_administration_commands(), _MIGRATE], key=lambda command: command.name)]
     shared = _shared_flags(commands)
     return page(
         "Commands",

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import psycopg
 import pytest
+from django.core.management import load_command_class
 
+from anvil_durability.databases.db_router import REGIONAL_ALIAS
+from anvil_durability.databases.migration_state import expected_migrations
+from anvil_site.migration_scope import MigrationScope, migration_scope
 from tests.integration.node.test_database_identity import SECRETS
 from tests.support.node_process import PRESENT, node_environment
 from tests.support.postgres import Cluster
@@ -41,12 +46,27 @@ def test_it_migrates_both_databases_unless_it_only_plans(environment: dict[str, 
     assert migrate(environment, "--noinput", "--plan").returncode == 0
     assert have_tables(environment) == [False, False]
 
-    assert migrate(environment, "--noinput", "-v", "0").returncode == 0
+    assert migrate(environment, "--noinput", "-v", "0", "--settings=anvil_site.settings").returncode == 0
     assert have_tables(environment) == [True, True]
 
     with psycopg.connect(environment["GLOBAL_DATABASE_URL"]) as connection:
         connection.execute("ALTER DATABASE empty_regional SET default_transaction_read_only = on")
-    assert migrate(environment, "--check", "--database", "regional", "metadata").returncode == 0
+    assert migrate(environment, "--check").returncode == 0
+
+
+@pytest.mark.long
+def test_a_check_and_an_app_reach_the_regional_database(environment: dict[str, str]) -> None:
+    assert migrate(environment).returncode == 0
+    previous, last = sorted(name for _, name in expected_migrations(REGIONAL_ALIAS))[-2:]
+    assert migrate(environment, "--fake", "--database", "regional", "metadata", previous).returncode == 0
+
+    assert migrate(environment, "--check", "--database", "default").returncode == 0
+    assert migrate(environment, "--check").returncode == 1
+    assert last in migrate(environment, "--plan").stdout
+
+    assert migrate(environment, "metadata", "zero").returncode == 2
+    assert migrate(environment, "--fake", "metadata").returncode == 0
+    assert migrate(environment, "--check").returncode == 0
 
 
 def test_it_leaves_a_database_empty_that_a_node_would_refuse(environment: dict[str, str]) -> None:
@@ -61,7 +81,21 @@ def test_a_check_of_a_mistyped_path_creates_no_database(tmp_path: Path) -> None:
     assert not (tmp_path / "mistyped").exists()
 
 
+@pytest.mark.parametrize("mistake", ["--dry-run", "--database=global", "--fake-initial", "--plan --prune control"])
+def test_a_mistyped_flag_creates_no_database(tmp_path: Path, mistake: str) -> None:
+    result = migrate(node_environment() | {"STORAGE_PATH": str(tmp_path / "new")}, *mistake.split())
+    assert (result.returncode, re.split("[ =]", mistake)[0] in result.stderr) == (2, True), result.stderr
+    assert not (tmp_path / "new").exists()
+
+
+def test_every_flag_of_django_is_accepted() -> None:
+    for action in load_command_class("django.core", "migrate").create_parser("anvil", "migrate")._actions:
+        values = [] if action.nargs == 0 else [str(next(iter(action.choices or ["value"])))]
+        for flag in set(action.option_strings) - {"-h", "--help"}:  # Help needs no database.
+            assert migration_scope(["control", flag, *values]) is not MigrationScope.ALL
+
+
 def test_a_new_embedded_database_is_created_whole_if_one_is_named(tmp_path: Path) -> None:
     environment = node_environment() | {"STORAGE_PATH": str(tmp_path / "new")}
     assert migrate(environment, "--database", "default").returncode == 0
-    assert migrate(environment, "--check", "--database", "regional", "metadata").returncode == 0
+    assert migrate(environment, "--check", "--database", "regional").returncode == 0
