@@ -14,7 +14,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from tests.conformance.test_customer_keys import MINE
-from tests.upgrade.stored_buckets import LOGS
+from tests.upgrade.stored_buckets import LOGS, OTHER_TENANTS_LOGS
 from tests.upgrade.stored_objects import CUSTOMER
 from tests.upgrade.world import World
 
@@ -166,11 +166,11 @@ def _texts(value: Any) -> Iterator[tuple[str, str]]:
 
 
 def control(world: World) -> Any:
-    """Return the REST API's lists, without the usage of the bucket to which access logs arrive at any time."""
+    """Return the REST API's lists, without the usage of the buckets to which access logs arrive at any time."""
     lists = {name: _rows(world, f"/api/v1/{name}/") for name in REST_LISTS}
     lists["grants"] = _rows(world, world.grants_path)
     for bucket in lists["buckets"]:
-        if bucket["name"] == LOGS:
+        if bucket["name"] in (LOGS, OTHER_TENANTS_LOGS):
             bucket.update(stored_bytes=0, stored_versions=0)
     return lists
 

@@ -15,6 +15,7 @@ from tests.upgrade.world import World
 BUCKET = "documents"
 SITE = "site"
 LOGS = "logs"
+OTHER_TENANTS_LOGS = "their-logs"
 
 
 def fill(world: World) -> None:

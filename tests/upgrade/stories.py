@@ -29,7 +29,7 @@ from tests.support.requests.upload_form import form_body, post
 from tests.support.s3_node import App, refusal
 from tests.support.waiting import wait_until
 from tests.support.ways import way
-from tests.upgrade.stored_buckets import BUCKET, LOGS, SITE
+from tests.upgrade.stored_buckets import BUCKET, LOGS, OTHER_TENANTS_LOGS, SITE
 from tests.upgrade.stored_objects import CUSTOMER, LARGE, PART, SIZES
 from tests.upgrade.world import WEBSITES, World
 
@@ -325,10 +325,10 @@ def logs_keep_reaching_another_tenants_bucket(world: World) -> Iterator[None]:
         "policies_grant", "--tenant-name", "auditors", "--app-name", "reader", "--action", "*", "--resource", "*"
     )
     theirs = auditor.s3()
-    wait_until(lambda: auditor.raw("PUT", "/their-logs").status == 200, "the grant is known")
-    let_logs_in(theirs, "their-logs")
+    wait_until(lambda: auditor.raw("PUT", f"/{OTHER_TENANTS_LOGS}").status == 200, "the grant is known")
+    let_logs_in(theirs, OTHER_TENANTS_LOGS)
     world.s3.create_bucket(Bucket="audited")
-    log_into(world.main, "audited", "their-logs")
+    log_into(world.main, "audited", OTHER_TENANTS_LOGS)
     yield
     world.s3.put_object(Bucket="audited", Key="after", Body=b"x")
-    wait_until(lambda: _is_logged(world, "audited", "after", theirs, "their-logs"), "the upload is logged")
+    wait_until(lambda: _is_logged(world, "audited", "after", theirs, OTHER_TENANTS_LOGS), "the upload is logged")
