@@ -16,6 +16,8 @@ CONSOLE_PORT = 50052
 """The default console port of the first node on a machine."""
 _CONSOLE_PORT_COUNT = 20
 """The number of consecutive ports to try for the console, so that several nodes can share a machine."""
+_OUTGOING_PORTS = range(32768, 61000)
+"""The ports that Linux gives to outgoing connections by default. They include the default ports of a node."""
 
 
 class BindFailed(Exception):
@@ -53,7 +55,8 @@ def bind(address: ListenAddress, variable: str) -> BoundSocket:
             raise
     except OSError as error:
         reason = error.strerror or str(error)
-        raise BindFailed(f"Cannot bind {variable} {address}: {reason}. {_remedy(error, address, variable)}") from error
+        advice = _remedy(error, address, variable) + _other_cause(error, address.port)
+        raise BindFailed(f"Cannot bind {variable} {address}: {reason}. {advice}") from error
     return BoundSocket(bound, ListenAddress(address.host, bound.getsockname()[1]))
 
 
@@ -67,6 +70,15 @@ def bind_console(address: ListenAddress, *, is_default: bool) -> BoundSocket:
                 with contextlib.suppress(BindFailed):
                     return bind(ListenAddress(address.host, port), "ADMIN_LISTEN_ADDR")
         raise
+
+
+def _other_cause(error: OSError, port: int) -> str:
+    if error.errno != errno.EADDRINUSE or port not in _OUTGOING_PORTS:
+        return ""
+    return (
+        " If no program listens there, an outgoing connection has taken the port: try again in a minute, and add "
+        f"{port} to the sysctl net.ipv4.ip_local_reserved_ports."
+    )
 
 
 def _remedy(error: OSError, address: ListenAddress, variable: str) -> str:

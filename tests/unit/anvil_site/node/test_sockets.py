@@ -53,5 +53,6 @@ def test_who_wants_the_console_s_port_is_told_whose_it_is(take: Callable[..., No
         bind(ListenAddress("127.0.0.1", 50052), "API_LISTEN_ADDR")
     assert "has its console at 127.0.0.1:50052" in str(refused.value)
     assert "ADMIN_LISTEN_ADDR=127.0.0.1:50072" in str(refused.value)
+    assert "add 50052 to the sysctl net.ipv4.ip_local_reserved_ports" in str(refused.value)
     with pytest.raises(BindFailed, match=r"in use\. Name a free address of this machine in API_LISTEN_ADDR\.$"):
         bind(ListenAddress("127.0.0.1", 8000), "API_LISTEN_ADDR")
