@@ -134,6 +134,7 @@ class CommandSession:
                 named = requested.at(key, version.id)
             if (found := store.find(named.place)) is not None:
                 return named, found
+        store.explain_absence(requested.place)
         hint = "patterns go with -r --include" if "*" in requested.place.key else "what is below a folder needs -r"
         if not has_recursive_flag:
             hint = "this command needs the full name of one object, as `anvil find` prints it"

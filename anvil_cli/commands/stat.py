@@ -85,6 +85,7 @@ def _bucket_fields(session: CommandSession, location: RemoteLocation) -> dict[st
         if region := connection.request("HEAD", path).header("x-amz-bucket-region"):
             fields["region"] = region
     except NotFoundError as error:
+        session.store(location).explain_absence(location.place)
         raise CommandFailed("there is no such bucket; `anvil ls` lists the buckets") from error
     for field, subresource, element in _BUCKET_SETTINGS:
         try:

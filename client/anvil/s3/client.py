@@ -190,6 +190,14 @@ class S3Client:
         first = next(self.entries(place, page_size=1), None)
         return first if isinstance(first, StoredObject) and first.key == place.key else None
 
+    def explain_absence(self, place: ObjectPath) -> None:
+        """Raise an error if a HEAD request found nothing because the endpoint is no store. Its reply has no body."""
+        try:
+            self.listed(place)
+        except S3ResponseError as error:  # A missing bucket, or a missing permission to list, is a store's answer.
+            if isinstance(error, NotFoundError) or error.http_status < 400:
+                raise
+
     def tags(self, place: ObjectPath) -> dict[str, str]:
         reply = self._request("GET", f"/{place}", {"tagging": "", **place.query})
         if not reply.body and reply.header("etag"):

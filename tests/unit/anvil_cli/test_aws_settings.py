@@ -244,3 +244,10 @@ def test_a_web_page_is_not_an_empty_list_of_buckets(
     anvil.set(**keys)
     result = anvil("ls")
     assert (result.status, "check its URL" in result.errors) == (1, True), result.errors
+
+
+@pytest.mark.parametrize("command", ["cat s3://b/key", "stat s3://b/key", "stat s3://b", "cp s3://b/key s3://b/copy"])
+def test_a_web_server_is_not_a_store_without_the_object(anvil: Anvil, aws: AwsS3, command: str) -> None:
+    aws.before = lambda request: Response(404, b"<html>Not found</html>", {"content-type": "text/html"})
+    result = anvil(*command.split())
+    assert (result.status, "This is a web page" in result.errors) == (1, True), result.errors
