@@ -16,7 +16,7 @@ import importlib
 import os
 import signal
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
@@ -146,6 +146,8 @@ def _run(given: list[str]) -> None:
             _run_client_command(given)
     arguments = expand_positional_name(translate(given))
     match arguments:
+        case ["help", "migrate"]:
+            arguments = [MIGRATE, "--help"]
         case ["help", group, *words] if group in _GROUPS:
             _show_group_help(group, words)
         case [] | ["help" | "--help" | "-h"]:
@@ -184,8 +186,9 @@ def _run_management_command(arguments: Sequence[str], info: CommandInfo) -> None
         _inherit_member_options()
     if not info.starts_node:
         _trust_authorities()
+    run_migrate = None
     if needs_database(arguments):
-        _connect(*arguments)
+        run_migrate = _connect(*arguments)
         _hide_shard_warnings()
 
     from django.core.management import ManagementUtility, load_command_class  # noqa: PLC0415
@@ -196,11 +199,8 @@ def _run_management_command(arguments: Sequence[str], info: CommandInfo) -> None
     try:
         if arguments[0] in _SERVE_COMMANDS:
             load_command_class("anvil_site", arguments[0]).run_from_argv(["anvil", *arguments])
-        elif arguments[0] == MIGRATE and needs_database(arguments):
-            from anvil_site.migration_scope import django_arguments  # noqa: PLC0415
-
-            for words in django_arguments(arguments[1:]):
-                ManagementUtility(["anvil", MIGRATE, *words]).execute()
+        elif run_migrate:
+            run_migrate()
         else:
             ManagementUtility(["anvil", *arguments]).execute()
     except BrokenPipeError:
@@ -416,6 +416,10 @@ def _validate_arguments(arguments: Sequence[str]) -> None:
     known = COMMAND_TABLE.keys() | COMMANDS.keys()
     if name not in known:
         _exit(USAGE, f"There is no command {name!r}.{_suggestion(name)} `anvil help` lists them.")
+    if name == MIGRATE and not needs_database(arguments):
+        from anvil_site.migration_request import read_migration_request  # noqa: PLC0415
+
+        read_migration_request(["--help"])
     if name in _OWN_WORDS and COMMAND_TABLE[name].parse_early:
         folder = "control" if Path(commands.__path__[0], f"{name}.py").exists() else "anvil_site"
         command = importlib.import_module(f"{folder}.management.commands.{name}").Command()
@@ -454,7 +458,8 @@ def needs_database(arguments: Sequence[str]) -> bool:
     return info.database or any(len(word) > 2 and info.database_flag.startswith(word) for word in arguments)
 
 
-def _connect(command: str, *words: str) -> None:
+def _connect(command: str, *words: str) -> Callable[[], None] | None:
+    """Open the databases. For `migrate`, return the function that carries it out."""
     from anvil_durability.databases.binaries import EmbeddedPostgresError  # noqa: PLC0415
     from anvil_durability.databases.configured_urls import urls_by_alias  # noqa: PLC0415
     from anvil_durability.databases.postgres import is_initialized  # noqa: PLC0415
@@ -462,7 +467,7 @@ def _connect(command: str, *words: str) -> None:
     from anvil_durability.storage_layout import StorageError  # noqa: PLC0415
     from anvil_site.configuration.option_definition import InvalidOptions  # noqa: PLC0415
     from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
-    from anvil_site.migration_scope import MigrationScope, migration_scope  # noqa: PLC0415
+    from anvil_site.migration_request import MigrationScope, read_migration_request  # noqa: PLC0415
     from anvil_site.node.cluster.member_stores import guest_cluster  # noqa: PLC0415
     from anvil_site.node.database_access import (  # noqa: PLC0415
         StorageNotInitialized,
@@ -472,12 +477,12 @@ def _connect(command: str, *words: str) -> None:
     )
     from anvil_site.node.processes.running_node import is_node_running  # noqa: PLC0415
 
-    scope = migration_scope(words) if command == MIGRATE else None
+    request = read_migration_request(words) if command == MIGRATE else None
     try:
         given = load_options(os.environ)
         layout = find_layout(given.storage_paths)
         is_served, is_new = is_node_running(layout), not is_initialized(layout.postgres)
-        options = open_databases(given, may_create=scope in (MigrationScope.ALL, MigrationScope.SELECTED))
+        options = open_databases(given, may_create=request is not None and request.scope is not MigrationScope.REPORT)
     except InvalidOptions as error:
         _exit(USAGE, error)
     except (EmbeddedPostgresError, StorageNotInitialized, StorageError) as error:
@@ -495,16 +500,17 @@ def _connect(command: str, *words: str) -> None:
     info, is_stopped = COMMAND_TABLE[command], given.embedded_database and not is_served and not guest_cluster()
     may_use_copy = info.read_only if info.works_in_cuts is None else info.works_in_cuts
     open_link(options, is_embedded=given.embedded_database, may_use_copy=may_use_copy)
-    if scope is not None:
-        from anvil_site.node.command_migrations import prepare_migrate  # noqa: PLC0415
+    if request is not None:
+        from anvil_site.node.command_migrations import run_migrate  # noqa: PLC0415
 
-        prepare_migrate(given, urls_by_alias(options), scope, is_stopped=is_stopped, is_new=is_new)
-    elif is_stopped:
+        return lambda: run_migrate(request, given, urls_by_alias(options), is_stopped=is_stopped, is_new=is_new)
+    if is_stopped:
         from anvil_site.node.command_migrations import create_or_exit  # noqa: PLC0415
 
         create_or_exit(urls_by_alias(options))
     if command in _KEY_COMMANDS:
         _require_server_keys(command)
+    return None
 
 
 def _command_key_ring() -> KeyRing:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import io
 import logging
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 
 import psycopg
@@ -32,12 +33,7 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
     changed = [alias for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS) if lacks_migrations(urls[alias], alias)]
     if not changed:
         return []
-    # The lock is transaction-scoped, so it works behind a pooler and is released with this connection.
-    with FailoverConnection.connect(urls[GLOBAL_ALIAS], prepare_threshold=None) as connection:
-        # Poll, because waiting in a transaction could occupy a pooled connection that the migrating node needs.
-        while connection.execute("SELECT pg_try_advisory_xact_lock(%s)", [_MIGRATION_LOCK]).fetchone() != (True,):
-            connection.rollback()
-            time.sleep(_LOCK_RETRY_SECONDS)
+    with migration_lock(urls[GLOBAL_ALIAS]):
         # Another node may have migrated first.
         changed = [alias for alias in changed if lacks_migrations(urls[alias], alias)]
         for alias in changed:
@@ -57,8 +53,20 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
                 "stdout": progress,
             }
             retry_on_lock_timeout(alias, partial(call_command, "migrate", *only, **command_options))
-        connection.rollback()
     return changed
+
+
+@contextmanager
+def migration_lock(global_url: str) -> Iterator[None]:
+    """Wait until no other process migrates, and keep the others waiting."""
+    # The lock is transaction-scoped, so it works behind a pooler and is released with this connection.
+    with FailoverConnection.connect(global_url, prepare_threshold=None) as connection:
+        # Poll, because waiting in a transaction could occupy a pooled connection that the migrating node needs.
+        while connection.execute("SELECT pg_try_advisory_xact_lock(%s)", [_MIGRATION_LOCK]).fetchone() != (True,):
+            connection.rollback()
+            time.sleep(_LOCK_RETRY_SECONDS)
+        yield
+        connection.rollback()
 
 
 def lacks_migrations(url: str, alias: str) -> bool:

@@ -12,6 +12,7 @@ from django.core.management.base import BaseCommand, DjangoHelpFormatter
 
 from anvil_cli.arguments import parser
 from anvil_site.configuration.options import OPTIONS
+from anvil_site.migration_request import migrate_parser
 from control.management.command_names import cli_name
 from docs.generator.markdown import code, page, table
 
@@ -41,18 +42,6 @@ class Command:
     summary: str
     arguments: list[Argument]
     takes_node_options: bool = False
-
-
-_MIGRATE = Command(
-    "migrate",
-    "anvil migrate",
-    "Create or upgrade both databases, as the start of a node does.",
-    [
-        Argument(("--check",), (), is_required=False, help="change nothing, and exit with 1 if a migration is missing"),
-        Argument(("--plan",), (), is_required=False, help="only list the missing migrations"),
-    ],
-)
-"""Django's command, whose other arguments are for developers."""
 
 
 def own_commands() -> Iterator[tuple[str, BaseCommand]]:
@@ -90,6 +79,8 @@ def _administration_commands() -> Iterator[Command]:
         is_node = all(option.flag in own_parser._option_string_actions for option in OPTIONS)
         arguments = _arguments(own_parser, DJANGO_OPTIONS | NODE_FLAGS if is_node else DJANGO_OPTIONS)
         yield Command(name, cli_name(name), command.help, arguments, is_node)
+    migrate = migrate_parser()
+    yield Command("migrate", migrate.prog, migrate.description or "", _arguments(migrate, {"--help"}))
 
 
 def _shared_flags(commands: Iterable[Command]) -> list[Argument]:
@@ -119,7 +110,7 @@ def _section(command: Command, shared: Container[Argument]) -> Iterator[str]:
 
 def commands_page() -> str:
     clients = list(_client_commands(parser()))
-    commands = [*clients, *sorted([*_administration_commands(), _MIGRATE], key=lambda command: command.name)]
+    commands = [*clients, *sorted(_administration_commands(), key=lambda command: command.name)]
     shared = _shared_flags(commands)
     return page(
         "Commands",

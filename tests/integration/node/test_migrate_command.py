@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psycopg
@@ -12,11 +13,13 @@ import pytest
 from django.core.management import load_command_class
 
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
+from anvil_durability.databases.migrate import _MIGRATION_LOCK
 from anvil_durability.databases.migration_state import expected_migrations
-from anvil_site.migration_scope import MigrationScope, migration_scope
+from anvil_site.migration_request import MigrationScope, read_migration_request
 from tests.integration.node.test_database_identity import SECRETS
 from tests.support.node_process import PRESENT, node_environment
 from tests.support.postgres import Cluster
+from tests.support.waiting import wait_until
 
 DATABASES = {"GLOBAL_DATABASE_URL": "empty_global", "REGIONAL_DATABASE_URL": "empty_regional"}
 
@@ -62,11 +65,25 @@ def test_a_check_and_an_app_reach_the_regional_database(environment: dict[str, s
 
     assert migrate(environment, "--check", "--database", "default").returncode == 0
     assert migrate(environment, "--check").returncode == 1
-    assert last in migrate(environment, "--plan").stdout
+    assert migrate(environment, "--check", "--database", "regional", "metadata").returncode == 1
+    assert last in migrate(environment, "--plan").stdout.partition("Regional database")[2]
 
     assert migrate(environment, "metadata", "zero").returncode == 2
     assert migrate(environment, "--fake", "metadata").returncode == 0
     assert migrate(environment, "--check").returncode == 0
+
+
+@pytest.mark.long
+def test_the_migration_of_one_app_keeps_starting_nodes_waiting(environment: dict[str, str]) -> None:
+    assert migrate(environment).returncode == 0
+    with ThreadPoolExecutor(1) as background, psycopg.connect(environment["REGIONAL_DATABASE_URL"]) as connection:
+        connection.execute("LOCK django_migrations")
+        running = background.submit(migrate, environment, "metadata")
+        waiting = "SELECT FROM pg_locks WHERE relation = 'django_migrations'::regclass AND NOT granted"
+        wait_until(lambda: connection.execute(waiting).rowcount, "the command reads the applied migrations")
+        with psycopg.connect(environment["GLOBAL_DATABASE_URL"]) as node:
+            assert node.execute("SELECT pg_try_advisory_xact_lock(%s)", [_MIGRATION_LOCK]).fetchone() == (False,)
+    assert running.result().returncode == 0
 
 
 def test_it_leaves_a_database_empty_that_a_node_would_refuse(environment: dict[str, str]) -> None:
@@ -88,14 +105,36 @@ def test_a_mistyped_flag_creates_no_database(tmp_path: Path, mistake: str) -> No
     assert not (tmp_path / "new").exists()
 
 
+@pytest.mark.parametrize(
+    ("mistake", "advice"),
+    [
+        ("metadata 0072 --database default", "use --database regional"),
+        ("control --database regional", "use --database default"),
+        ("metadata 0072", "add --database regional"),
+        ("regional", "there is no app 'regional'"),
+    ],
+)
+def test_an_app_needs_its_own_database(tmp_path: Path, mistake: str, advice: str) -> None:
+    result = migrate(node_environment() | {"STORAGE_PATH": str(tmp_path / "new")}, *mistake.split())
+    assert (result.returncode, advice in result.stderr) == (2, True), result.stderr
+    assert not (tmp_path / "new").exists()
+
+
 def test_every_flag_of_django_is_accepted() -> None:
     for action in load_command_class("django.core", "migrate").create_parser("anvil", "migrate")._actions:
         values = [] if action.nargs == 0 else [str(next(iter(action.choices or ["value"])))]
         for flag in set(action.option_strings) - {"-h", "--help"}:  # Help needs no database.
-            assert migration_scope(["control", flag, *values]) is not MigrationScope.ALL
+            assert read_migration_request(["control", flag, *values]).scope is not MigrationScope.ALL
 
 
 def test_a_new_embedded_database_is_created_whole_if_one_is_named(tmp_path: Path) -> None:
     environment = node_environment() | {"STORAGE_PATH": str(tmp_path / "new")}
     assert migrate(environment, "--database", "default").returncode == 0
     assert migrate(environment, "--check", "--database", "regional").returncode == 0
+    assert "No migrations to apply" in migrate(environment, "--database", "regional").stdout
+
+
+@pytest.mark.parametrize("words", ["migrate --help", "help migrate"])
+def test_the_help_describes_both_databases(words: str) -> None:
+    result = subprocess.run(PRESENT.command(*words.split()), env=node_environment(), capture_output=True, check=True)
+    assert b"both databases" in result.stdout
