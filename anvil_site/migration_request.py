@@ -79,8 +79,8 @@ def _parse(words: Sequence[str]) -> Namespace:
     given.only_reports = given.check or given.plan or given.version
     if given.prune and given.only_reports:
         parser.error("--prune changes the database, so it cannot be combined with --check or --plan")
-    if (given.is_special or given.prune) and not (given.database or given.app_label):
-        parser.error("--fake, --fake-initial, --prune and --run-syncdb work on one database: add --database or an app")
+    if (given.is_special or given.prune) and not given.app_label:
+        parser.error("--fake, --fake-initial, --prune and --run-syncdb work on one app: add its name")
     alias = ALIAS_BY_APP_LABEL.get(given.app_label)
     if given.app_label and alias is None:
         parser.error(f"there is no app {given.app_label!r}: name one of {', '.join(sorted(ALIAS_BY_APP_LABEL))}")

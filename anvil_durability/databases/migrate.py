@@ -17,6 +17,7 @@ from anvil_durability.databases.initial_schema import load_initial_schema
 from anvil_durability.databases.lock_waits import retry_on_lock_timeout
 from anvil_durability.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
 from dataplane.metadata.database.failover_connection import FailoverConnection
+from dataplane.metadata.database.session_settings import NO_TIMEOUTS, SET
 
 _MIGRATION_LOCK = 0x616E76696C_6D  # This is "anvilm" in ASCII. Only one node migrates at a time.
 _LOCK_RETRY_SECONDS = 0.2
@@ -65,6 +66,9 @@ def migration_lock(global_url: str) -> Iterator[None]:
         while connection.execute("SELECT pg_try_advisory_xact_lock(%s)", [_MIGRATION_LOCK]).fetchone() != (True,):
             connection.rollback()
             time.sleep(_LOCK_RETRY_SECONDS)
+        # The transaction stays idle, and a timeout of the database would release the lock in the middle of a migration.
+        settings = {"names": list(NO_TIMEOUTS), "values": list(NO_TIMEOUTS.values())}
+        connection.execute(SET, {"in_transaction": True, "pid": connection.info.backend_pid, **settings})
         yield
         connection.rollback()
 

@@ -75,13 +75,19 @@ def test_a_check_and_an_app_reach_the_regional_database(environment: dict[str, s
 
 @pytest.mark.long
 def test_the_migration_of_one_app_keeps_starting_nodes_waiting(environment: dict[str, str]) -> None:
+    """It also does so if the database ends idle transactions, like the one that holds the lock."""
     assert migrate(environment).returncode == 0
+    with psycopg.connect(environment["GLOBAL_DATABASE_URL"]) as connection:
+        connection.execute("ALTER DATABASE empty_global SET idle_in_transaction_session_timeout = '1s'")
     with ThreadPoolExecutor(1) as background, psycopg.connect(environment["REGIONAL_DATABASE_URL"]) as connection:
         connection.execute("LOCK django_migrations")
         running = background.submit(migrate, environment, "metadata")
         waiting = "SELECT FROM pg_locks WHERE relation = 'django_migrations'::regclass AND NOT granted"
         wait_until(lambda: connection.execute(waiting).rowcount, "the command reads the applied migrations")
-        with psycopg.connect(environment["GLOBAL_DATABASE_URL"]) as node:
+        with psycopg.connect(environment["GLOBAL_DATABASE_URL"], autocommit=True) as node:
+            idle = "SELECT FROM pg_stat_activity WHERE state = 'idle in transaction' AND now() - state_change > '2s'"
+            holder = f"{idle} AND datname = current_database()"
+            wait_until(lambda: node.execute(holder).rowcount, "the lock has outlived the timeout")
             assert node.execute("SELECT pg_try_advisory_xact_lock(%s)", [_MIGRATION_LOCK]).fetchone() == (False,)
     assert running.result().returncode == 0
 
@@ -111,6 +117,7 @@ def test_a_mistyped_flag_creates_no_database(tmp_path: Path, mistake: str) -> No
         ("metadata 0072 --database default", "use --database regional"),
         ("control --database regional", "use --database default"),
         ("metadata 0072", "add --database regional"),
+        ("--prune --database regional", "add its name"),
         ("regional", "there is no app 'regional'"),
     ],
 )
