@@ -22,12 +22,13 @@ def shell_step(name: str, script: str, cores: float = 1) -> Step:
 
 
 def test_steps_share_the_cores_unless_they_must_be_alone(tmp_path: Path) -> None:
-    os.mkfifo(tmp_path / "pipe")  # Opening it blocks until the other step does, too.
+    for name in ("pipe", "release"):
+        os.mkfifo(tmp_path / name)  # Opening it blocks until the other step does, too.
     steps = [
         shell_step("writer", "echo word > pipe; touch written"),
         shell_step("timed", "test -e written; test -e read; test -e third", ALONE),
-        shell_step("reader", "cat pipe; touch read"),
-        shell_step("third", "test -e written -o -e read; touch third"),
+        shell_step("reader", "cat pipe; cat release; touch read"),
+        shell_step("third", ": > release; test -e written; touch third"),
     ]
     runner = StepRunner(tmp_path, tmp_path / "results", 2, os.environ)
     runner.run(steps, lambda: None)
