@@ -15,7 +15,7 @@ from concurrent.futures import Future, wait
 from pathlib import Path
 from typing import Any
 
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 
 TIMEOUT_SECONDS = 5.0
 START_TIMEOUT_SECONDS = 30.0
@@ -39,7 +39,7 @@ class DriveCall[T]:
     def __init__(self, path: Path, function: Callable[[Path], T]) -> None:
         self._path = path
         is_free = path not in _abandoned.copy().values()
-        self._future = start_drive_call("drive-call", lambda: function(path)) if is_free else None
+        self._future = start_in_daemon("drive-call", lambda: function(path)) if is_free else None
 
     def is_done(self, timeout_seconds: float) -> bool:
         """Wait for the call, without abandoning it if it takes longer."""

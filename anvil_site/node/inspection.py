@@ -30,7 +30,7 @@ from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.store.identity import NotAStore, read_identity
 from dataplane.shards.store.layout import SHARDS_DIRECTORY
@@ -107,7 +107,7 @@ def local_stores(options: Options) -> list[StoreRecord]:
     """
     numbers = {store.id: store for store in nodes.stores_of(options.region)}
     known = _known_stores(find_layout(options.storage_paths))
-    calls = {path: start_drive_call("identity", partial(_store_id, path)) for path in options.storage_paths}
+    calls = {path: start_in_daemon("identity", partial(_store_id, path)) for path in options.storage_paths}
     wait(calls.values(), timeout=HANGING_SECONDS)
     found = []
     for path, call in calls.items():

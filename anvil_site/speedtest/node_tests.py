@@ -14,7 +14,7 @@ from typing import Final
 from anvil_site.node.cluster.node_calls import NodeCallFailed, NodeCalls
 from anvil_site.node.drives.reserved_space import reserved_bytes
 from dataplane.contracts.storage import StoreRecord
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.store.layout import TEMPORARY_DIRECTORY
 
@@ -36,7 +36,7 @@ def serve_tests(calls: NodeCalls, stores: Sequence[StoreRecord]) -> None:
         store = next((each for each in stores if each.number == number), None)
         if store is None:
             raise NodeCallFailed(f"store {number} is not in the node's STORAGE_PATH")
-        running = start_drive_call("speedtest", lambda: _test_drive(store, min(seconds, MAX_SECONDS)))
+        running = start_in_daemon("speedtest", lambda: _test_drive(store, min(seconds, MAX_SECONDS)))
         try:
             return await asyncio.wait_for(asyncio.wrap_future(running), _TIMEOUT_SECONDS)
         except TimeoutError:

@@ -24,7 +24,7 @@ from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.placement.policy import StripePolicy
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.telemetry import tracing
 from dataplane.transport.base import (
@@ -375,7 +375,7 @@ class LocalTransport:
 
 def _devices(stores: Mapping[int, StoreFiles], wait_seconds: float) -> dict[int, int]:
     """Return the device of each store. A store that hangs gets a number of its own and does not delay the start."""
-    calls = {number: start_drive_call(f"device-{number}", files.device) for number, files in stores.items()}
+    calls = {number: start_in_daemon(f"device-{number}", files.device) for number, files in stores.items()}
     wait(calls.values(), timeout=wait_seconds)
     return {number: call.result() if call.done() else -1 - number for number, call in calls.items()}
 

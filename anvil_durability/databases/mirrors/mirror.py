@@ -24,7 +24,7 @@ from anvil_durability.databases.mirrors.primary import PrimaryServer, SlotProgre
 from anvil_durability.databases.mirrors.status import MirrorState, MirrorStatus
 from anvil_durability.databases.programs import PostgresProgram, ProgramFailed
 from anvil_durability.drive_calls import DriveTimeout, call_on_drive, describe_os_error
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 
 MIN_WAL_BYTES = 128 << 20
 """A new base backup is taken when the WAL since the last one exceeds both this and the size of that backup."""
@@ -208,7 +208,7 @@ class Mirror:
         return self._job is None and self._barrier is not None and (self._slot.flushed or 0) >= self._barrier
 
     def _start_job(self, function: Callable[[], object]) -> None:
-        self._job, self._barrier = start_drive_call("mirror-job", function), None
+        self._job, self._barrier = start_in_daemon("mirror-job", function), None
 
     def _collect_job(self, progress: WalProgress) -> None:
         if self._job is None:

@@ -28,7 +28,7 @@ from anvil_durability.databases.mirrors.status import DatabaseStatus
 from anvil_durability.databases.wal_activity import WalActivity
 from anvil_durability.drive_calls import call_on_drive, describe_os_error
 from anvil_durability.storage_layout import StorageLayout
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
 from dataplane.shards.store.pinned_directory import pin_store
@@ -362,7 +362,7 @@ class MirrorSet:
         found = {files for room in self._stores.usable().values() for files in room.mirrors}
         self._deletions = {files: job for files, job in self._deletions.items() if not job.done()}
         for files in found - in_use - self._deletions.keys():
-            self._deletions[files] = start_drive_call("mirror-job", files.delete)
+            self._deletions[files] = start_in_daemon("mirror-job", files.delete)
 
     def _report(self) -> None:
         upkeep = self._maintenance

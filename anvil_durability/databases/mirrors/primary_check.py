@@ -11,7 +11,7 @@ import psycopg
 from anvil_durability.databases.data_directory import CHECKED_MARKER
 from anvil_durability.databases.mirrors.primary import PrimaryDamaged, PrimaryServer, reports_damage
 from anvil_durability.databases.programs import ProgramFailed
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 
 logger = logging.getLogger("anvil_durability.databases.mirrors.primary_check")
 
@@ -51,7 +51,7 @@ class PrimaryCheck:
             is_due = time.time() - self._checked_at >= interval_seconds
             if is_due or checksum_failures != self._checked_failures:
                 self._job, self._checked_failures = (
-                    start_drive_call("mirror-job", self._primary.check),
+                    start_in_daemon("mirror-job", self._primary.check),
                     checksum_failures,
                 )
 

@@ -15,7 +15,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
 from dataplane.runtime.clock import seconds_to_next_multiple
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 from dataplane.tasks.waiting import cancel_and_wait
 
 POLL_SECONDS = 1.0
@@ -76,12 +76,12 @@ class _SecretFollower:
                 await self.refresh()
 
     async def refresh(self) -> None:
-        stored = await asyncio.wrap_future(start_drive_call("secrets", partial(load_rotated_secrets, self._layout)))
+        stored = await asyncio.wrap_future(start_in_daemon("secrets", partial(load_rotated_secrets, self._layout)))
         if stored is None or stored.version <= self._version:
             return
         self._secrets.update(stored.accepted)
         if not self._secrets.is_draining():
-            locking = start_drive_call("secrets", partial(lock_version, self._layout, stored.version))
+            locking = start_in_daemon("secrets", partial(lock_version, self._layout, stored.version))
             lock = await asyncio.wrap_future(locking)
             self._lock.close()
             self._lock, self._version = lock, stored.version

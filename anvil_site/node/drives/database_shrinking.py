@@ -16,7 +16,7 @@ from anvil_durability.databases.removed_wal import RemovedSegments
 from anvil_durability.databases.table_shrinking import TableShrinker
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.drives.reserved_space import MIN_BYTES, database_reserve
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.transport.base import StoreSpace
 from dataplane.transport.local import LocalTransport
@@ -62,14 +62,14 @@ class DatabaseShrinking:
             self._segments.close()
             return
         with contextlib.suppress(OSError):  # The store's monitor reports a failed drive.
-            await asyncio.wrap_future(start_drive_call(NAME, self._segments.sweep))
+            await asyncio.wrap_future(start_in_daemon(NAME, self._segments.sweep))
 
     async def _shrink(self) -> None:
         if (began := time.monotonic()) < self._rests_until or not self._is_nearly_full():
             return
         self._is_cancelled.clear()
         try:
-            await asyncio.wrap_future(start_drive_call(NAME, self._shrinker.run))
+            await asyncio.wrap_future(start_in_daemon(NAME, self._shrinker.run))
         except (psycopg.Error, OSError) as error:
             logger.warning("Cannot return the space of deleted rows", extra={"reason": str(error)})
         finally:

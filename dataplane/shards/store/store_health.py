@@ -19,7 +19,7 @@ from functools import partial
 from pathlib import Path
 
 from dataplane.contracts.storage import StoreRecord
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 from dataplane.runtime.system_limits.shortages import Shortage, shortage_of
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, read_identity
 from dataplane.shards.store.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY
@@ -158,7 +158,7 @@ class StoreProber:
         """Return the faults by store number. A store that is known to hang is not waited for again."""
         self._overdue = {number: call for number, call in self._overdue.items() if not call.done()}
         calls = {
-            store.number: start_drive_call(f"probe-{store.number}", partial(self._probe, store))
+            store.number: start_in_daemon(f"probe-{store.number}", partial(self._probe, store))
             for store in self._stores
             if store.number not in self._overdue
         }

@@ -14,7 +14,7 @@ from anvil_durability.cluster.database.clients import EtcdClient, EtcdValue
 from anvil_durability.cluster.database.state import peer_ports
 from anvil_durability.cluster.membership import Member
 from anvil_durability.databases.postgres import socket_url
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 
 _KEY = "/database-copy"
 _ABANDONED_SECONDS = 120.0
@@ -81,7 +81,7 @@ class SourceProbe:
                 return None
             has_delivered = result.result() and time.monotonic() - began < _PROBE_VALID_SECONDS
         fetch = partial(self._fetch, peer_ports(hosts)[leader])
-        self._probe = leader, time.monotonic(), start_drive_call("source-probe", fetch)
+        self._probe = leader, time.monotonic(), start_in_daemon("source-probe", fetch)
         return leader if has_delivered else None
 
     def _fetch(self, port: int) -> bool:

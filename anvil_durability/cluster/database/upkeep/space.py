@@ -14,7 +14,7 @@ import psycopg
 from anvil_durability.cluster.database.gate import LocalSession
 from anvil_durability.drive_calls import free_bytes
 from anvil_durability.durable_files import write_private
-from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.daemon_thread import start_in_daemon
 
 _UNITS = {"B": 1, "kB": 1 << 10, "": 1 << 20, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}
 _STORED_LIMIT = re.compile(rb"^max_slot_wal_keep_size\b.*\n", re.MULTILINE)
@@ -75,7 +75,7 @@ class LostSlots:
     def drop_if_due(self) -> None:
         if time.monotonic() >= self._drop_at and (self._call is None or self._call.done()):
             self._drop_at = time.monotonic() + _DROP_SECONDS
-            self._call = start_drive_call("lost-slots", self._drop)
+            self._call = start_in_daemon("lost-slots", self._drop)
 
     def _drop(self) -> None:
         with contextlib.suppress(psycopg.Error):  # The server may be stopped.

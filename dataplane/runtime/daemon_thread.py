@@ -1,4 +1,4 @@
-"""Runs a call that may never return, because it touches a drive that may hang."""
+"""Runs a call that may never return, because it waits for a drive or a server that may hang."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 
 
-def start_drive_call[Result](name: str, call: Callable[[], Result]) -> Future[Result]:
+def start_in_daemon[Result](name: str, call: Callable[[], Result]) -> Future[Result]:
     """Start `call` in a daemon thread. Unlike a pool's thread, it delays neither other calls nor the shutdown."""
     future: Future[Result] = Future()
     future.set_running_or_notify_cancel()
