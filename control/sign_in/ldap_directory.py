@@ -9,11 +9,14 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import os
 import re
+import threading
 import time
 import uuid
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from concurrent import futures
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
@@ -28,12 +31,16 @@ from control.sign_in.provider_calls import AccountEnded, CallLimit, ProviderUnav
 from control.sign_in_config import LDAP_ISSUER, LdapConfig, RoleRule, first_match
 from dataplane.errors import AccessDenied
 from dataplane.net.trust_store import system_bundle
+from dataplane.runtime.daemon_thread import start_in_daemon
 
 logger = logging.getLogger("control.sign_in.ldap_directory")
 
 MAX_GROUPS: Final = 1_000
 RETRY_SECONDS: Final = 3.0
 """The time for which a server is skipped after a failed connection, so that waiting sign-ins do not each time out."""
+MAX_ATTEMPTS: Final = 32
+"""The number of threads that may be connecting to one server, including abandoned ones."""
+_KEEPALIVE_PROBES: Final = 3
 _MAX_INPUT_CHARACTERS: Final = 1_024
 _MEMBERS_PER_SEARCH: Final = 50
 _UNAVAILABLE: Final = (
@@ -48,6 +55,7 @@ _BIND_REFUSALS: Final = (
 """The results with which servers report a wrong password or a locked account."""
 _CALLS = CallLimit("the LDAP directory")
 _retry_at: dict[tuple[LdapConfig, str], float] = {}
+_attempts: dict[str, threading.Semaphore] = {}
 
 
 class _Entry(NamedTuple):
@@ -271,17 +279,40 @@ def _connect(config: LdapConfig) -> Any:
     for url in config.urls:
         if time.monotonic() < _retry_at.get((config, url), 0.0):
             continue
-        connection = ldap.initialize(url)
         try:
-            _configure(connection, config, url)
-            connection.simple_bind_s(config.bind_dn, config.bind_password)
+            return _open_in_time(config, url)
         except (ldap.LDAPError, OSError, ValueError) as error:
-            _close(connection)
             _retry_at[config, url] = time.monotonic() + RETRY_SECONDS
             logger.warning("Cannot use the LDAP server %s: %s. %s.", url, _describe(error), _advice(url, error))
-        else:
-            return connection
     raise ProviderUnavailable(_UNAVAILABLE)
+
+
+def _open_in_time(config: LdapConfig, url: str) -> Any:
+    """Open the connection in a thread, which is abandoned if libldap misses its own timeout.
+
+    libldap makes its socket blocking as soon as it has waited for it once (`ldap_int_poll`). From then on, a TLS
+    handshake has no timeout and cannot be interrupted. python-ldap closes a connection that arrives too late.
+    """
+    attempts = _attempts.setdefault(url, threading.Semaphore(MAX_ATTEMPTS))
+    if not attempts.acquire(blocking=False):
+        raise TimeoutError("earlier connections still wait for a response")
+    opening = start_in_daemon("ldap-connect", lambda: _open(config, url))
+    opening.add_done_callback(lambda _: attempts.release())
+    seconds = 2 * config.timeout_seconds  # One timeout for the connection, and one for the response to the bind.
+    if not futures.wait([opening], seconds).done:
+        raise TimeoutError(f"no response within {seconds:g} seconds")
+    return opening.result()
+
+
+def _open(config: LdapConfig, url: str) -> Any:
+    connection = ldap.initialize(url)
+    try:
+        _configure(connection, config, url)
+        connection.simple_bind_s(config.bind_dn, config.bind_password)
+    except Exception:
+        _close(connection)
+        raise
+    return connection
 
 
 def _advice(url: str, error: Exception) -> str:
@@ -301,9 +332,13 @@ def _configure(connection: Any, config: LdapConfig, url: str) -> None:
     connection.set_option(ldap.OPT_REFERRALS, 0)
     connection.set_option(ldap.OPT_NETWORK_TIMEOUT, config.timeout_seconds)
     connection.set_option(ldap.OPT_TIMEOUT, config.timeout_seconds)
+    # Keepalive probes end a blocking read if the server's machine vanishes.
+    connection.set_option(ldap.OPT_X_KEEPALIVE_IDLE, math.ceil(config.timeout_seconds))
+    connection.set_option(ldap.OPT_X_KEEPALIVE_INTERVAL, math.ceil(config.timeout_seconds))
+    connection.set_option(ldap.OPT_X_KEEPALIVE_PROBES, _KEEPALIVE_PROBES)
     start_tls = config.tls_required and url.startswith("ldap://")
     if start_tls or url.startswith("ldaps://"):
-        # libldap applies the network timeout to the TLS handshake only for asynchronous connections.
+        # Without this, libldap spins in a TLS handshake for as long as the server is silent.
         connection.set_option(ldap.OPT_CONNECT_ASYNC, ldap.OPT_ON)
         connection.set_option(ldap.OPT_X_TLS_REQUIRE_CERT, ldap.OPT_X_TLS_DEMAND)
         connection.set_option(ldap.OPT_X_TLS_CACERTFILE, _ca_file())

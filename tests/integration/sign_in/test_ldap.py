@@ -6,6 +6,7 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
+from contextlib import contextmanager
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -24,9 +25,12 @@ from control.sign_in.provider_calls import MAX_CONCURRENT_CALLS
 from tests.support import console
 from tests.support.programs.slapd import GROUPS, PASSWORD, PEOPLE, Slapd, running_slapd
 from tests.support.tls import Authority
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 SetOptions = Callable[..., None]
+ENDS_A_HANG = pytest.mark.timeout(60, method="thread", func_only=True)
+"""A signal cannot interrupt libldap. Creating the databases alone can take a minute, so fixtures do not count."""
 
 
 @pytest.fixture(scope="module")
@@ -185,15 +189,58 @@ def test_a_wrong_option_is_logged_and_locks_nobody_out(
     sign_in("ada", console.PASSWORD)
 
 
-@pytest.mark.timeout(60, method="thread")
+def cpu_seconds_of_other_threads() -> float:
+    return time.process_time() - time.thread_time()
+
+
+@ENDS_A_HANG
 @pytest.mark.parametrize("url", ["url", "tls_url"])
 def test_a_frozen_server_times_out_without_spinning(slapd: Slapd, set_options: SetOptions, url: str) -> None:
     set_options(LDAP_URL=getattr(slapd, url), LDAP_TIMEOUT_SECONDS="1")
     Client().get("/admin/login/")
     with slapd.program.frozen():
-        cpu_seconds = time.thread_time()
+        before = cpu_seconds_of_other_threads()
         assert "directory is unavailable" in submit("olga").text
-        assert time.thread_time() - cpu_seconds < 0.5
+        assert cpu_seconds_of_other_threads() - before < 0.5
+
+
+@contextmanager
+def distant_frozen_server() -> Iterator[str]:
+    """Yield the URL of a server that never responds. As across a network, a connection to it takes a moment."""
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as listener, ThreadPoolExecutor(1) as pool:
+        port = listener.getsockname()[1]
+
+        def make_room() -> None:
+            syn_sent = f":{port:04X} 02 "
+            wait_until(lambda: syn_sent in Path("/proc/net/tcp").read_text(), "a client is connecting", 30)
+            listener.accept()[0].close()
+
+        with socket.create_connection(("127.0.0.1", port)):  # It fills the queue, so the next client must try twice.
+            room = pool.submit(make_room)
+            yield f"ldaps://127.0.0.1:{port}"
+            room.result()
+
+
+@ENDS_A_HANG
+def test_the_next_server_is_used_if_a_tls_handshake_stalls(
+    slapd: Slapd, set_options: SetOptions, caplog: pytest.LogCaptureFixture
+) -> None:
+    with distant_frozen_server() as url:
+        set_options(LDAP_URL=f"{url},{slapd.tls_url}", LDAP_TIMEOUT_SECONDS="3")
+        assert sign_in("olga").username == "olga"
+    assert f"Cannot use the LDAP server {url}" in caplog.text
+
+
+@ENDS_A_HANG
+def test_stalled_handshakes_do_not_accumulate(
+    slapd: Slapd, set_options: SetOptions, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("control.sign_in.ldap_directory.MAX_ATTEMPTS", 1)
+    monkeypatch.setattr("control.sign_in.ldap_directory._attempts", {})
+    with distant_frozen_server() as url:
+        set_options(LDAP_URL=f"{url},{slapd.tls_url}", LDAP_TIMEOUT_SECONDS="3")
+        assert sign_in("olga") == sign_in("olga")
+    assert "earlier connections still wait for a response" in caplog.text
 
 
 def test_few_threads_wait_for_a_frozen_server(slapd: Slapd, set_options: SetOptions) -> None:
