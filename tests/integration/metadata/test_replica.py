@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import signal
 import time
 from collections.abc import AsyncIterator, Iterator
@@ -51,8 +52,8 @@ def answered(by: str) -> float:
     return metrics.REPLICA_READS.labels(by)._value.get()  # type: ignore[no-any-return]
 
 
-async def listed(store: MetadataStore, bucket: BucketRecord) -> list[str]:
-    return [each.key for each in (await store.list_objects(bucket)).objects]
+async def listed(store: MetadataStore, bucket: BucketRecord, prefix: str = "") -> list[str]:
+    return [each.key for each in (await store.list_objects(bucket, prefix=prefix)).objects]
 
 
 async def answers(store: MetadataStore, bucket: BucketRecord) -> None:
@@ -68,16 +69,20 @@ async def answers(store: MetadataStore, bucket: BucketRecord) -> None:
 
 async def test_listings_include_all_earlier_writes(store: MetadataStore, bucket: BucketRecord) -> None:
     await answers(store, bucket)
-    before = answered("replica")
+    before, writers = answered("replica"), itertools.count()
 
-    async def write_and_look(writer: int) -> None:
+    async def write_and_look(prefix: str) -> None:
         for number in range(50):
-            key = f"{writer}/{number:02}"
+            key = f"{prefix}{number:02}"
             await store.put(bucket, make_inline(bucket, key))
-            assert key in await listed(store, bucket)
+            assert key in await listed(store, bucket, prefix)
 
-    await asyncio.gather(*map(write_and_look, range(4)))
-    assert answered("replica") > before
+    async def write_one_round() -> bool:
+        await asyncio.gather(*(write_and_look(f"{next(writers)}/") for _ in range(4)))
+        return answered("replica") > before
+
+    # A replica that lags once is skipped for a second, which can be longer than a round.
+    await until(write_one_round, "the replica answers during the writes")
 
 
 @pytest.mark.long
