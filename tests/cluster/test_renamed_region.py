@@ -144,7 +144,7 @@ def test_a_cluster_and_an_added_region_are_renamed(machines: list[Site], tmp_pat
     assert_served(europe, credentials | {"AWS_REGION": "europe"}, "paris")
     for machine in (first, second):
         machine.wait_until_ready()
-        assert machine.app(credentials).raw("GET", "/photos/cat").headers["x-amz-bucket-region"] == "paris"
+        assert_served(machine, credentials, "paris")
     second.app(credentials).s3().create_bucket(Bucket="documents")
     assert first.app(credentials).raw("HEAD", "/documents").headers["x-amz-bucket-region"] == "america"
 
