@@ -33,7 +33,7 @@ from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.rows.data_migrations import replay_data_migrations
 from anvil_durability.backup.rows.replace_rows import load_global, load_regional_with_tasks_held, release_tasks
 from anvil_durability.backup.rows.saved_tables import SavedTables
-from anvil_durability.backup.rows.snapshot import Connection, disable_timeouts, lock_tables, open_connection
+from anvil_durability.backup.rows.snapshot import Connection, lock_tables, open_connection
 from anvil_durability.backup.rows.tables import (
     DATABASES,
     RESTORE_LEASE,
@@ -50,6 +50,7 @@ from anvil_durability.backup.verify import find_damage
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.databases.long_transactions import disable_timeouts
 from anvil_durability.databases.migration_state import expected_migrations
 from anvil_durability.options import DurabilityOptions
 from control.deployment import get_deployment

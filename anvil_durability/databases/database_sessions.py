@@ -10,12 +10,10 @@ from weakref import WeakSet
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
-from dataplane.metadata.database.session_settings import NO_TIMEOUTS, REQUIRED, SET
+from dataplane.metadata.database.session_settings import KEEPALIVES, NO_TIMEOUTS, REQUIRED, SET
 from dataplane.metadata.database.slow_queries import SlowQueryThreshold, log_slow_query
 
-_KEEPALIVES = {"tcp_keepalives_idle": "20", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "4"}
-"""Without these, a transaction whose client was cut off would keep its locks for two hours."""
-_SETTINGS = {**REQUIRED, **NO_TIMEOUTS, **_KEEPALIVES}
+_SETTINGS = {**REQUIRED, **NO_TIMEOUTS, **KEEPALIVES}
 
 _configured_sessions: WeakSet[Any] = WeakSet()
 """The sessions that are already configured. Django signals a new connection on every checkout from the pool."""

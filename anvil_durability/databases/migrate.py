@@ -15,9 +15,9 @@ from django.core.management import call_command
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.initial_schema import load_initial_schema
 from anvil_durability.databases.lock_waits import retry_on_lock_timeout
+from anvil_durability.databases.long_transactions import disable_timeouts
 from anvil_durability.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
 from dataplane.metadata.database.failover_connection import FailoverConnection
-from dataplane.metadata.database.session_settings import NO_TIMEOUTS, SET
 
 _MIGRATION_LOCK = 0x616E76696C_6D  # This is "anvilm" in ASCII. Only one node migrates at a time.
 _LOCK_RETRY_SECONDS = 0.2
@@ -67,8 +67,7 @@ def migration_lock(global_url: str) -> Iterator[None]:
             connection.rollback()
             time.sleep(_LOCK_RETRY_SECONDS)
         # The transaction stays idle, and a timeout of the database would release the lock in the middle of a migration.
-        settings = {"names": list(NO_TIMEOUTS), "values": list(NO_TIMEOUTS.values())}
-        connection.execute(SET, {"in_transaction": True, "pid": connection.info.backend_pid, **settings})
+        disable_timeouts(connection)
         yield
         connection.rollback()
 

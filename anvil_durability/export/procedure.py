@@ -15,9 +15,10 @@ from typing import Any, Final
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import CommandOutput, counted
 from anvil_cli.spool import ListingSpool
-from anvil_durability.backup.rows.snapshot import disable_timeouts, open_connection
+from anvil_durability.backup.rows.snapshot import open_connection
 from anvil_durability.backup.targets.base import DamagedFile
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
+from anvil_durability.databases.long_transactions import disable_timeouts
 from anvil_durability.export import file_names
 from anvil_durability.export.database_contents import DatabaseContents
 from anvil_durability.export.folder import ExportFolder, FileState, file_time

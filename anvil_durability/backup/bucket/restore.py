@@ -45,12 +45,13 @@ from anvil_durability.backup.manifest import Manifest
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.restore import require_compatible, require_intact
 from anvil_durability.backup.rows.saved_tables import SavedTables
-from anvil_durability.backup.rows.snapshot import Connection, disable_timeouts, open_connection
+from anvil_durability.backup.rows.snapshot import Connection, open_connection
 from anvil_durability.backup.rows.tables import load
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread, in_thread_to_end
+from anvil_durability.databases.long_transactions import disable_timeouts
 from control.directory.lookups import load_bucket
 from control.services import audit
 from control.services.repair.repair import retry_now

@@ -12,7 +12,8 @@ from dataclasses import replace
 from typing import Final
 from uuid import UUID
 
-from anvil_durability.backup.rows.snapshot import disable_timeouts, open_connection
+from anvil_durability.backup.rows.snapshot import open_connection
+from anvil_durability.databases.long_transactions import disable_timeouts
 from dataplane.contracts.storage import BlobRecord
 from dataplane.jobs.verify.verdicts import VerifyDepth
 from dataplane.metadata.database.pool import MetadataPool

@@ -22,6 +22,7 @@ from psycopg import sql
 
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.databases.long_transactions import disable_timeouts
 from dataplane.metadata.database.failover_connection import FailoverConnection
 
 Connection = psycopg.Connection[Any]
@@ -79,12 +80,6 @@ def open_connection(url: str) -> Iterator[Connection]:
                 connection.rollback()
     except psycopg.OperationalError as error:
         raise BackupFailed(f"the database is unreachable: {' '.join(str(error).split())}") from error
-
-
-def disable_timeouts(connection: Connection) -> None:
-    """Disable the statement and idle timeouts for the current transaction."""
-    connection.execute("SET LOCAL statement_timeout = 0")
-    connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
 
 
 def lock_tables(connection: Connection, tables: Sequence[str]) -> None:

@@ -14,10 +14,11 @@ from datetime import datetime
 
 from psycopg import IsolationLevel
 
-from anvil_durability.backup.rows.snapshot import Connection, disable_timeouts, open_connection
+from anvil_durability.backup.rows.snapshot import Connection, open_connection
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.databases.long_transactions import disable_timeouts
 from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots.descriptor import ListedStore
 from anvil_durability.snapshots.local_files import StorePath

@@ -15,10 +15,11 @@ from anvil_durability.backup import global_comparison
 from anvil_durability.backup.restore import lacks_pgvector, make_missing_bucket_states
 from anvil_durability.backup.rows.data_migrations import replay_data_migrations
 from anvil_durability.backup.rows.saved_tables import SavedTables
-from anvil_durability.backup.rows.snapshot import disable_timeouts, open_connection
+from anvil_durability.backup.rows.snapshot import open_connection
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.databases.long_transactions import disable_timeouts
 from anvil_durability.databases.migrate import migrate
 from anvil_durability.databases.old_nodes import refuse_old_nodes
 from anvil_durability.options import DurabilityOptions

@@ -37,6 +37,13 @@ NO_TIMEOUTS: Final[Mapping[str, str]] = {
 Migrations and infrequent work use them, because a short timeout would abort a migration halfway.
 """
 
+KEEPALIVES: Final[Mapping[str, str]] = {
+    "tcp_keepalives_idle": "20",
+    "tcp_keepalives_interval": "5",
+    "tcp_keepalives_count": "4",
+}
+"""Without these, a transaction whose client was cut off would keep its locks for two hours."""
+
 IDLE_TRANSACTION_TIMEOUT: Final = "8s"
 """The time after which the database aborts an idle transaction.
 
