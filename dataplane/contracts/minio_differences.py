@@ -235,6 +235,12 @@ class MinioDifference(enum.Enum):
         "Add the field to the form and to its policy.",
         "reference/s3-compatibility.md",
     )
+    SHARED_LINKS = Difference(
+        ("presigned_get_object", "presigned_put_object"),
+        "The response to a presigned link has `Cache-Control: private`, so that no shared cache serves it later.",
+        "To let a CDN keep an object, give it its own `Cache-Control`.",
+        "deploy/tls.md",
+    )
     WATCH_RECORDS = Difference(
         ("mc watch", "listen_bucket_notification"),
         "Records have AWS's format, without the client's address or the object's type and metadata.",

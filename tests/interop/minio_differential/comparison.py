@@ -25,6 +25,7 @@ FIELDS: dict[MinioDifference, str] = {
     MinioDifference.UNKNOWN_TIER: r"MinIO 'InvalidStorageClass', Anvil 'MalformedXML'",
     MinioDifference.QUOTA_ERROR: r"Anvil 'QuotaExceeded'",
     MinioDifference.FORM_TYPE: r"content-type: .*Anvil 'binary/octet-stream'",
+    MinioDifference.SHARED_LINKS: r"cache-control: MinIO None, Anvil 'private'",
     MinioDifference.WATCH_RECORDS: (
         r"\.(source|awsRegion|event(Source|Version)|re\w+(Parameters|Elements)"
         r"|\w+Identity|configurationId|contentType|userMetadata)\b"
