@@ -41,13 +41,7 @@ def blog(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Blog]:
         yield project
 
 
-@pytest.mark.parametrize(
-    "order",
-    [
-        "".join(one) if one == ("c", "b", "a") else pytest.param("".join(one), marks=pytest.mark.long)
-        for one in permutations("abc")
-    ],
-)
+@pytest.mark.parametrize("order", ["".join(one) for one in permutations("abc")])
 @pytest.mark.long
 def test_migrations_at_different_times_keep_every_write(blog: Blog, tmp_path: Path, order: str) -> None:
     group = MemoryGroup(random.Random(1))
@@ -61,7 +55,7 @@ def test_migrations_at_different_times_keep_every_write(blog: Blog, tmp_path: Pa
         permission = "add_page" if release == RELEASES else f"add_{model.lower()}"
         blog.install(device.path, release)
         blog.run(device.path, WRITE.format(name=name, model=model, body=body, permission=permission) + edit)
-        written.append((*[name] * 4, permission))
+        written.append((*[name] * 4, permission.replace("post", "article")))  # Django renames it with the model.
 
     for _ in range(3):
         work(a, 1)
