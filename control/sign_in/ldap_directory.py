@@ -296,8 +296,14 @@ def _open_in_time(config: LdapConfig, url: str) -> Any:
     attempts = _attempts.setdefault(url, threading.Semaphore(MAX_ATTEMPTS))
     if not attempts.acquire(blocking=False):
         raise TimeoutError("earlier connections still wait for a response")
-    opening = start_in_daemon("ldap-connect", lambda: _open(config, url))
-    opening.add_done_callback(lambda _: attempts.release())
+
+    def attempt() -> Any:
+        try:
+            return _open(config, url)
+        finally:
+            attempts.release()
+
+    opening = start_in_daemon("ldap-connect", attempt)
     seconds = 2 * config.timeout_seconds  # One timeout for the connection, and one for the response to the bind.
     if not futures.wait([opening], seconds).done:
         raise TimeoutError(f"no response within {seconds:g} seconds")

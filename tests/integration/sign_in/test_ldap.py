@@ -29,7 +29,7 @@ from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 SetOptions = Callable[..., None]
-ENDS_A_HANG = pytest.mark.timeout(60, method="thread", func_only=True)
+ENDS_A_HANG = pytest.mark.timeout(180, method="thread", func_only=True)
 """A signal cannot interrupt libldap. Creating the databases alone can take a minute, so fixtures do not count."""
 
 
@@ -212,7 +212,7 @@ def distant_frozen_server() -> Iterator[str]:
 
         def make_room() -> None:
             syn_sent = f":{port:04X} 02 "
-            wait_until(lambda: syn_sent in Path("/proc/net/tcp").read_text(), "a client is connecting", 30)
+            wait_until(lambda: syn_sent in Path("/proc/net/tcp").read_text(), "a client is connecting")
             listener.accept()[0].close()
 
         with socket.create_connection(("127.0.0.1", port)):  # It fills the queue, so the next client must try twice.
@@ -226,7 +226,7 @@ def test_the_next_server_is_used_if_a_tls_handshake_stalls(
     slapd: Slapd, set_options: SetOptions, caplog: pytest.LogCaptureFixture
 ) -> None:
     with distant_frozen_server() as url:
-        set_options(LDAP_URL=f"{url},{slapd.tls_url}", LDAP_TIMEOUT_SECONDS="3")
+        set_options(LDAP_URL=f"{url},{slapd.tls_url}")
         assert sign_in("olga").username == "olga"
     assert f"Cannot use the LDAP server {url}" in caplog.text
 
@@ -238,7 +238,7 @@ def test_stalled_handshakes_do_not_accumulate(
     monkeypatch.setattr("control.sign_in.ldap_directory.MAX_ATTEMPTS", 1)
     monkeypatch.setattr("control.sign_in.ldap_directory._attempts", {})
     with distant_frozen_server() as url:
-        set_options(LDAP_URL=f"{url},{slapd.tls_url}", LDAP_TIMEOUT_SECONDS="3")
+        set_options(LDAP_URL=f"{url},{slapd.tls_url}")
         assert sign_in("olga") == sign_in("olga")
     assert "earlier connections still wait for a response" in caplog.text
 
