@@ -140,10 +140,10 @@ def test_an_etcd_member_is_replaced_only_for_damage_and_only_once(nodes: list[Da
     node = settle(nodes)[1]
     identity = node.files.etcd_identity.read_text()
     node.stop()
-    exits = node.log.read_text().count("Database process exited")
+    starts = etcd_starts(node)
     with socket.create_server(("127.0.0.1", node.record.node.etcd_peer_port)):
         node.start()
-        eventually(lambda: node.log.read_text().count("Database process exited") > exits + 5, "etcd has failed often")
+        eventually(lambda: etcd_starts(node) > starts + 6, "etcd has failed often")
         assert "address already in use" in node.problems
         assert node.files.etcd_identity.read_text() == identity
         damage_etcd(node)
@@ -152,15 +152,20 @@ def test_an_etcd_member_is_replaced_only_for_damage_and_only_once(nodes: list[Da
     assert identity != (identity := node.files.etcd_identity.read_text())
 
     assert node.process is not None
-    exits = node.log.read_text().count("Database process exited")
+    starts = etcd_starts(node)
     damage_etcd(node)
     next(child for child in psutil.Process(node.process.pid).children() if child.name() == "etcd").kill()
-    eventually(lambda: node.log.read_text().count("Database process exited") > exits + 4, "etcd has failed again")
+    eventually(lambda: etcd_starts(node) > starts + 4, "etcd has failed again")
     assert "already replaced once" in node.problems
     assert node.files.etcd_identity.read_text() == identity
     node.stop()
     node.start()
     eventually(lambda: node.log.read_text().count("now votes") >= 2 + (node != nodes[0]), "a restart replaces it")
+
+
+def etcd_starts(node: DatabaseNode) -> int:
+    """The log has a line for each start, whereas it folds repeated exits."""
+    return sum("Process started" in line and "child=etcd" in line for line in node.log.read_text().splitlines())
 
 
 def damage_etcd(node: DatabaseNode) -> None:
