@@ -310,7 +310,7 @@ def test_data_survives_a_restore_restarts_and_the_removal_of_a_running_node(clus
 def test_a_snapshot_replaces_the_database_when_every_copy_is_lost(cluster: Cluster) -> None:
     first, second = nodes = cluster.nodes[:2]
     for node in nodes:
-        node.environment["METADATA_SNAPSHOT_INTERVAL_SECONDS"] = "2"
+        node.environment |= {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "2", "METADATA_SNAPSHOT_TIME_PERCENT": "20"}
     cluster.initialize()
     cluster.join(second)
     eventually(lambda: second.status.standbys, "the second node has a copy")

@@ -114,7 +114,7 @@ def test_a_failed_upgrade_leaves_the_mirrors_and_snapshots_usable(tmp_path: Path
         stale.rename(database)
         assert "Start the node with the old programs" in run(node, 1)
 
-        node.start(**old, METADATA_SNAPSHOT_INTERVAL_SECONDS="2")
+        node.start(**old, METADATA_SNAPSHOT_INTERVAL_SECONDS="2", METADATA_SNAPSHOT_TIME_PERCENT="20")
         wait_until(lambda: " finished" in run(node, 0, "recover", "--list"), "a snapshot", READY_SECONDS, 3)
         node.stop()
         destroy(node.primary / "postgres")
