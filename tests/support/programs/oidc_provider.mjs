@@ -20,7 +20,7 @@ const provider = new Provider(settings.issuer, {
   // The built-in pages load a font from the internet.
   features: { devInteractions: { enabled: false } },
   renderError: (context, error) => { context.body = error; },
-  findAccount: (context, sub) => people()[sub] && ({ accountId: sub, claims: () => ({ sub, ...people()[sub] }) }),
+  findAccount: (context, sub) => (people()[sub] ? { accountId: sub, claims: () => ({ sub, ...people()[sub] }) } : undefined),
 });
 
 const FORM = `<!doctype html><title>Example ID</title><form method="post">
